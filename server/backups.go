@@ -50,7 +50,7 @@ func (s *Server) openBackups(cfg Config) error {
 		to = b
 	}
 	n.Backups = &snapshots.Schedule{Keeper: n.Keeper, Place: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
-		Turn: n.mayBackUp, Tell: func(event, file string) { n.tell(event, audit.Pair{Key: "file", Value: file}) }, Logger: s.logs.of("service")}
+		Turn: n.mayBackUp, Tell: func(event, file string) { n.tell(event, audit.Pair{Key: "file", Value: file}) }, Logger: s.logs.Of("service")}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); n.Backups.Run(ctx) }()

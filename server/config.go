@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/settings"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -118,11 +119,7 @@ type BackupConfig struct {
 }
 
 // LogConfig shapes the node's log on standard error.
-type LogConfig struct {
-	Level  string   `yaml:"level" help:"debug, info, warn or error"`
-	Levels []string `yaml:"levels" help:"levels of single components, as component=level"`
-	Format string   `yaml:"format" help:"text or json"`
-}
+type LogConfig = logs.Config
 
 // LimitsConfig bounds what requests can take.
 type LimitsConfig struct {
@@ -259,7 +256,7 @@ func (c *Config) Validate() error {
 	c.validateAudit(bad)
 	c.validateBackup(bad)
 	c.validateAutoUnseal(bad)
-	c.Log.validate(bad)
+	validateLog(c.Log, bad)
 	if c.Limits.MaxBodyBytes < 16<<10 || c.Limits.MaxConcurrent < 1 || c.Limits.MaxKeysPerAccount < 1 {
 		bad("limits: max_body_bytes is at least 16384, the others at least 1")
 	}
@@ -498,5 +495,27 @@ func (c *Config) validatePeers(bad func(string, ...any)) {
 	}
 	if !self {
 		bad("peers: list the nodes of the cluster, %q itself included", c.Name)
+	}
+}
+
+var logLevels = []string{"debug", "info", "warn", "error"}
+
+// validateLog refuses unknown levels, components and formats.
+func validateLog(c LogConfig, bad func(string, ...any)) {
+	oneOf(bad, "log.level", c.Level, logLevels...)
+	oneOf(bad, "log.format", c.Format, "text", "json")
+	seen := map[string]bool{}
+	for i, one := range c.Levels {
+		at := fmt.Sprintf("log.levels[%d]", i)
+		component, level, _ := strings.Cut(one, "=")
+		switch {
+		case !slices.Contains(logs.Components, component):
+			bad("%s: %q is none of the components %s", at, component, strings.Join(logs.Components, ", "))
+		case seen[component]:
+			bad("%s: %s has a level already", at, component)
+		default:
+			oneOf(bad, at, level, logLevels...)
+		}
+		seen[component] = true
 	}
 }

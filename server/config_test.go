@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -340,6 +341,27 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 		text := strings.NewReplacer("/var/lib/lockstep", c.dir, "/var/log/lockstep/audit.jsonl", c.file).Replace(goodConfig)
 		if _, err := LoadConfig(writeConfig(t, text), noEnv, nil); (err != nil) != c.inside {
 			t.Errorf("%s with data in %s: %v", c.file, c.dir, err)
+		}
+	}
+}
+
+func TestLogConfig(t *testing.T) {
+	for _, row := range []struct {
+		levels []string
+		says   string
+	}{
+		{nil, ""},
+		{[]string{"raft=warn", "api=debug"}, ""},
+		{[]string{"raft"}, `log.levels[0]: "" is not one of`},
+		{[]string{"api=info", "raft=loud"}, `log.levels[1]: "loud" is not one of`},
+		{[]string{"nobody=info"}, `"nobody" is none of the components api, audit,`},
+		{[]string{"raft=info", "raft=warn"}, "raft has a level already"},
+	} {
+		var said []string
+		c := LogConfig{Level: "info", Format: "json", Levels: row.levels}
+		validateLog(c, func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) })
+		if got := strings.Join(said, "\n"); row.says == "" && got != "" || !strings.Contains(got, row.says) {
+			t.Errorf("%v: %q", row.levels, got)
 		}
 	}
 }

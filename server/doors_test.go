@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/server/logs"
 )
 
 // failing is a service that fails every call in the same way, or answers what no door can render.
@@ -43,10 +44,10 @@ var requests = map[string]struct {
 func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id string) {
 	t.Helper()
 	var log bytes.Buffer
-	l := newLogs(LogConfig{Level: "debug", Format: "json"}, "n", nil, &log)
+	l := logs.New(LogConfig{Level: "debug", Format: "json"}, "n", nil, &log)
 	cfg := defaultConfig()
 	cfg.Regions = []string{"us-east-1"}
-	d := door.New(door.Config{Logger: l.of("api")})
+	d := door.New(door.Config{Logger: l.Of("api")})
 	router := d.Router()
 	mount(router, d, cfg, "1", svc, nil)
 	r := requests[name]

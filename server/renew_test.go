@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -169,7 +170,7 @@ func TestRenewedForCollector(t *testing.T) {
 	}()
 	f := cfg.PeerTLS
 	cfg.Audit.Sinks = []string{"syslog+tls://" + listener.Addr().String() + "?ca_file=" + f.CAFile + "&cert_file=" + f.CertFile + "&key_file=" + f.KeyFile}
-	s := &Server{node: &node{cfg: cfg}, logs: newLogs(LogConfig{Level: "error"}, "n", nil, io.Discard)}
+	s := &Server{node: &node{cfg: cfg}, logs: logs.New(LogConfig{Level: "error"}, "n", nil, io.Discard)}
 	s.node.metrics = s.node.newMetrics(func() uint64 { return 0 })
 	log, err := s.openAudit(cfg)
 	if err != nil {

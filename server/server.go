@@ -41,6 +41,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/secret"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/replica"
 	"github.com/lockstep-kms/lockstep/server/snapshots"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -67,7 +68,7 @@ type Server struct {
 	api     net.Listener
 	scrapes net.Listener // of metrics_listen; nil without one
 	scraped *http.Server // serves it
-	logs    *logs
+	logs    *logs.Logs
 	log     *slog.Logger
 	audit   *audit.Log
 	fatal   chan error    // capacity 1: what stops the node
@@ -83,9 +84,9 @@ type closer struct {
 
 // New builds a node and joins it to its cluster; the API answers once Run is called.
 func New(cfg Config, seams Seams) (_ *Server, err error) {
-	s := &Server{logs: openLogs(cfg.Log, cfg.Name, seams.Logger), fatal: make(chan error, 1), hurry: make(chan struct{})}
-	s.log = s.logs.of("node")
-	s.closeLater("log", s.logs.close) // last, with the lines of all others
+	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, seams.Logger), fatal: make(chan error, 1), hurry: make(chan struct{})}
+	s.log = s.logs.Of("node")
+	s.closeLater("log", s.logs.Close) // last, with the lines of all others
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())
@@ -108,7 +109,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		refusals: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
 	n.anchors, n.watch = newAnchors(n), newWatch(n)
 	s.node = n
-	n.metrics = n.newMetrics(s.logs.lost)
+	n.metrics = n.newMetrics(s.logs.Lost)
 	if err := s.openDir(cfg); err != nil { // first: its lock keeps a second node from this one's files
 		return nil, err
 	}
@@ -139,12 +140,12 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		now = seams.Clock.Wall
 	}
 	svc := service.New(gate.Config{Catalog: n.catalog, Replica: replicaOf{n.replica}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
-		Backoff: limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}), OIDC: oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.of("oidc")}), LoopbackIssuers: cfg.Dev,
+		Backoff: limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}), OIDC: oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")}), LoopbackIssuers: cfg.Dev,
 		Quota:     limit.NewQuota(limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}),
-		Partition: cfg.Partition, Regions: cfg.Regions, Node: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.of("service")})
+		Partition: cfg.Partition, Regions: cfg.Regions, Node: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})
 	n.service = svc
 	n.Keeper = &snapshots.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: replicaOf{n.replica}.Propose, LogNow: n.replica.LogNow, ClusterID: n.dir.ClusterID, Reach: n.replica.Reach,
-		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.of("service")}
+		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("service")}
 	n.handlePeers() // whose calls are audited, and answered by the service
 	n.replica.Schedule("keys that are due", svc.RunDue)
 	n.replica.Schedule("sealing records anew", svc.Reseal)
@@ -177,8 +178,8 @@ func (s *Server) openDir(cfg Config) error {
 // replica, gossip.
 func (s *Server) openState(cfg Config, seams Seams) error {
 	n, dir := s.node, s.node.dir
-	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.of("fsm")})
-	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.of("catalog"))
+	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm")})
+	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
 	n.catalog.KeysLost(func(err error) {
 		if errors.Is(err, catalog.ErrRestored) {
 			n.replaced()
@@ -194,7 +195,7 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 		Peers: expectedPeers(cfg), Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
 	var err error
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: seams.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
-		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: seams.Dial, Logger: s.logs.of("transport")})
+		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: seams.Dial, Logger: s.logs.Of("transport")})
 	if err != nil {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
@@ -205,9 +206,9 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 		seams.Timing(&timing)
 	}
 	logOptions := seams.Log
-	logOptions.Logger, logOptions.OnAppend = s.logs.of("storage"), n.metrics.LogAppended
+	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
 	n.replica, err = replica.Open(replica.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
-		Clock: seams.Clock, Timing: timing, Log: logOptions, Logger: s.logs.of("replica"), RaftLogger: s.logs.of("raft"), Events: n.heard})
+		Clock: seams.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
 	if err != nil {
 		return err
 	}
@@ -215,14 +216,14 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 	n.unsealer = seal.NewUnsealer(seams.UnsealExpiry, cfg.AllowUnlockedMemory)
 	s.closeLater("unsealer", func() error { n.unsealer.Close(); return nil })
 	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: seams.UnsealExpiry,
-		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.of("seal")})
+		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
 	s.closeLater("relay", func() error { n.relay.Close(); return nil })
 	ctx, cancel := context.WithCancel(context.Background())
 	bound := make(chan struct{})
 	go func() { defer close(bound); n.bindDirectory(ctx) }()
 	s.closeLater("binding of the data directory", func() error { cancel(); <-bound; return nil })
 	gossip, err := transport.NewGossip(n.transport, transport.GossipConfig{Name: cfg.Name, Advertise: cfg.PeerAddr,
-		Seeds: func() []string { return gossipSeeds(cfg) }, Logger: s.logs.of("gossip")})
+		Seeds: func() []string { return gossipSeeds(cfg) }, Logger: s.logs.Of("gossip")})
 	if err != nil {
 		return err
 	}
@@ -237,7 +238,7 @@ func (s *Server) openTrail(cfg Config) gate.Trail {
 	if cfg.Audit.File == "" {
 		return nil
 	}
-	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.of("audit")})
+	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit")})
 	s.closeLater("index of the audit trail", trail.Close)
 	return trail
 }
@@ -245,15 +246,15 @@ func (s *Server) openTrail(cfg Config) gate.Trail {
 // openAPI mounts the doors, the system door first: on a sealed node it answers what both know.
 func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
-	d := door.New(door.Config{Index: index, Logger: s.logs.of("api"), BodyLimit: cfg.Limits.MaxBodyBytes, Source: sourceOf(cfg.TrustedProxies),
+	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes, Source: sourceOf(cfg.TrustedProxies),
 		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
 	router := d.Router()
-	scrapes := s.node.metrics.Handler(s.logs.of("api"))
+	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
 	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.mayScrape})
 	system.Mount(router)
 	operations := mount(router, d, cfg, seams.Version, svc, s.node.named)
 	s.node.gates = map[string]*door.Gate{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
-	s.http = door.Server(d.Handler(router), s.logs.of("api"))
+	s.http = door.Server(d.Handler(router), s.logs.Of("api"))
 
 	s.api = seams.APIListener
 	if s.api == nil {

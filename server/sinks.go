@@ -15,7 +15,7 @@ import (
 func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
 	sinks, err := s.openSinks(cfg.Audit)
 	if err == nil {
-		s.audit, err = audit.New(audit.Options{Sinks: sinks, Require: cfg.Audit.Require, Timeout: cfg.Audit.Timeout, Node: cfg.Name, Logger: s.logs.of("audit"),
+		s.audit, err = audit.New(audit.Options{Sinks: sinks, Require: cfg.Audit.Require, Timeout: cfg.Audit.Timeout, Node: cfg.Name, Logger: s.logs.Of("audit"),
 			Observe: s.node.metrics.AuditWritten})
 	}
 	if err != nil {
@@ -91,6 +91,6 @@ func (s *Server) openAuditFile(c AuditConfig, path string) (audit.Sink, error) {
 			return nil, err
 		}
 		return audit.OpenFile(path, audit.FileOptions{Fsync: c.Durability == "fsync", MaxSize: c.MaxSize, MaxAge: c.MaxAge,
-			Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Logger: s.logs.of("audit")})
+			Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Logger: s.logs.Of("audit")})
 	})
 }

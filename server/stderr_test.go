@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/logs"
 )
 
 // A path on a mount that does not answer is taken as written.
@@ -44,8 +45,8 @@ func TestAuditSinkHangsAtTheStart(t *testing.T) {
 			cfg.Name, cfg.Audit.Require, cfg.Audit.Timeout = "n", c.require, 100*time.Millisecond
 			cfg.Audit.File = filepath.Join(dir, "audit.jsonl")
 			cfg.Audit.Sinks = []string{"syslog+tls://127.0.0.1:9?ca_file=" + pipe}
-			s := &Server{node: &node{cfg: cfg}, logs: newLogs(LogConfig{Level: "error"}, "n", nil, io.Discard)}
-			s.node.metrics = s.node.newMetrics(s.logs.lost)
+			s := &Server{node: &node{cfg: cfg}, logs: logs.New(LogConfig{Level: "error"}, "n", nil, io.Discard)}
+			s.node.metrics = s.node.newMetrics(s.logs.Lost)
 			log, err := s.openAudit(cfg)
 			if err != nil {
 				t.Fatal(err)

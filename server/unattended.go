@@ -37,7 +37,7 @@ func (s *Server) openAutoUnseal(cfg Config, p provider.Provider) {
 		return
 	}
 	n := s.node
-	n.unattended = &autounseal.Unsealer{Node: unattended{n}, Provider: p, At: cfg.AutoUnseal, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.of("seal")}
+	n.unattended = &autounseal.Unsealer{Node: unattended{n}, Provider: p, At: cfg.AutoUnseal, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); n.unattended.Run(ctx) }()

@@ -1,4 +1,4 @@
-package server
+package logs
 
 import (
 	"bytes"
@@ -15,9 +15,9 @@ import (
 // Every component has the level that is configured for it, else the one for all.
 func TestLogLevels(t *testing.T) {
 	var out bytes.Buffer
-	l := newLogs(LogConfig{Level: "info", Format: "text", Levels: []string{"raft=warn", "service=debug"}}, "n1", nil, &out)
+	l := New(Config{Level: "info", Format: "text", Levels: []string{"raft=warn", "service=debug"}}, "n1", nil, &out)
 	for _, component := range []string{"raft", "service", "api"} {
-		log := l.of(component)
+		log := l.Of(component)
 		for _, level := range []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn} {
 			log.Log(t.Context(), level, fmt.Sprint(component, " says ", level))
 		}
@@ -44,7 +44,7 @@ func TestLogsNameTheRequest(t *testing.T) {
 		{trace.Request{}, map[string]any{}},
 	} {
 		var out bytes.Buffer
-		log := newLogs(LogConfig{Level: "info", Format: "json"}, "n1", nil, &out).of("service").With("a", "b")
+		log := New(Config{Level: "info", Format: "json"}, "n1", nil, &out).Of("service").With("a", "b")
 		ctx := context.Context(t.Context())
 		if row.request != (trace.Request{}) {
 			ctx = trace.With(ctx, row.request)
@@ -71,31 +71,10 @@ func TestLogsNameTheRequest(t *testing.T) {
 func TestGivenLogger(t *testing.T) {
 	var out bytes.Buffer
 	given := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	l := newLogs(LogConfig{Level: "error", Levels: []string{"raft=warn"}}, "n1", given, nil)
-	l.of("api").Debug("seen")
-	l.of("raft").Info("not seen")
+	l := New(Config{Level: "error", Levels: []string{"raft=warn"}}, "n1", given, nil)
+	l.Of("api").Debug("seen")
+	l.Of("raft").Info("not seen")
 	if got := out.String(); !strings.Contains(got, "msg=seen") || strings.Contains(got, "not seen") {
 		t.Error(got)
-	}
-}
-
-func TestLogConfig(t *testing.T) {
-	for _, row := range []struct {
-		levels []string
-		says   string
-	}{
-		{nil, ""},
-		{[]string{"raft=warn", "api=debug"}, ""},
-		{[]string{"raft"}, `log.levels[0]: "" is not one of`},
-		{[]string{"api=info", "raft=loud"}, `log.levels[1]: "loud" is not one of`},
-		{[]string{"nobody=info"}, `"nobody" is none of the components api, audit,`},
-		{[]string{"raft=info", "raft=warn"}, "raft has a level already"},
-	} {
-		var said []string
-		c := LogConfig{Level: "info", Format: "json", Levels: row.levels}
-		c.validate(func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) })
-		if got := strings.Join(said, "\n"); row.says == "" && got != "" || !strings.Contains(got, row.says) {
-			t.Errorf("%v: %q", row.levels, got)
-		}
 	}
 }

@@ -1,33 +1,39 @@
-package server
+// Package logs makes the loggers of a node's components. Each has a level of its own, and none waits for the reader of standard error.
+package logs
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/stream"
 	"github.com/lockstep-kms/lockstep/trace"
 )
 
-// components are the parts of a node whose log levels can be set apart.
-var components = []string{"api", "audit", "catalog", "fsm", "gossip", "node", "oidc", "raft", "replica", "seal", "service", "storage", "transport"}
+// Config shapes the node's log on standard error.
+type Config struct {
+	Level  string   `yaml:"level" help:"debug, info, warn or error"`
+	Levels []string `yaml:"levels" help:"levels of single components, as component=level"`
+	Format string   `yaml:"format" help:"text or json"`
+}
 
-// logs makes the loggers of a node's components, all over one handler. Immutable.
-type logs struct {
+// Components are the parts of a node whose log levels can be set apart.
+var Components = []string{"api", "audit", "catalog", "fsm", "gossip", "node", "oidc", "raft", "replica", "seal", "service", "storage", "transport"}
+
+// Logs makes the loggers of a node's components, all over one handler. Immutable.
+type Logs struct {
 	to     slog.Handler
 	level  slog.Level // of components that have none of their own
 	levels map[string]slog.Level
 	out    *stream.Writer // to standard error; nil: they write elsewhere
 }
 
-// newLogs writes to w as a validated configuration says; a logger that is given stands in for w, and its level for the
+// New writes to w as a validated configuration says; a logger that is given stands in for w, and its level for the
 // configured one.
-func newLogs(c LogConfig, node string, given *slog.Logger, w io.Writer) *logs {
-	l := &logs{level: levelOf(c.Level), levels: map[string]slog.Level{}}
+func New(c Config, node string, given *slog.Logger, w io.Writer) *Logs {
+	l := &Logs{level: levelOf(c.Level), levels: map[string]slog.Level{}}
 	for _, one := range c.Levels {
 		component, level, _ := strings.Cut(one, "=")
 		l.levels[component] = levelOf(level)
@@ -50,8 +56,8 @@ func levelOf(name string) (level slog.Level) {
 	return level
 }
 
-// of returns the logger of a component.
-func (l *logs) of(component string) *slog.Logger {
+// Of returns the logger of a component.
+func (l *Logs) Of(component string) *slog.Logger {
 	level, own := l.levels[component]
 	if !own {
 		level = l.level
@@ -93,26 +99,4 @@ func (h logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 // WithGroup implements slog.Handler.
 func (h logHandler) WithGroup(name string) slog.Handler {
 	return logHandler{h.Handler.WithGroup(name), h.level}
-}
-
-var logLevels = []string{"debug", "info", "warn", "error"}
-
-// validate refuses levels and formats that there are not.
-func (c *LogConfig) validate(bad func(string, ...any)) {
-	oneOf(bad, "log.level", c.Level, logLevels...)
-	oneOf(bad, "log.format", c.Format, "text", "json")
-	seen := map[string]bool{}
-	for i, one := range c.Levels {
-		at := fmt.Sprintf("log.levels[%d]", i)
-		component, level, _ := strings.Cut(one, "=")
-		switch {
-		case !slices.Contains(components, component):
-			bad("%s: %q is none of the components %s", at, component, strings.Join(components, ", "))
-		case seen[component]:
-			bad("%s: %s has a level already", at, component)
-		default:
-			oneOf(bad, at, level, logLevels...)
-		}
-		seen[component] = true
-	}
 }
