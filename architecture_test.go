@@ -45,7 +45,8 @@ var imports = map[string][]string{
 	"level":          {"kms", "fsm"},
 	"seal":           {"kms", "aead", "secret"},
 	"seal/recipient": {"kms"},
-	"seal/provider":  {"platform", "awsenv", "kms", "aead", "secret", "seal"},
+	"seal/provider":  {"platform", "awsenv", "kms", "aead", "secret", "seal", "seal/tpm"},
+	"seal/tpm":       {"secret"},
 	"kms/check":      {"kms"},
 	"kms/material":   {"kms", "aead", "secret"},
 	"audit":          {"platform", "text", "kms", "audit/chain", "audit/pack"},
@@ -89,10 +90,11 @@ var imports = map[string][]string{
 
 	"server/logs":       {"stream", "trace"},
 	"server/settings":   {},
-	"server/autounseal": {"storage", "kms", "seal", "seal/provider"},
+	"server/autounseal": {"storage", "kms", "seal", "seal/provider", "seal/tpm"},
+	"server/peerunseal": {"aead", "secret", "seal", "seal/provider", "seal/tpm", "transport"},
 	"server/offline":    {"fsm", "storage", "server/replica/consensus"},
 	"server/snapshots":  {"platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level"},
-	"server": {"server/settings", "server/logs", "server/autounseal", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
+	"server": {"server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/sys"},
 
 	"cmd/lockstep": {"text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
@@ -108,6 +110,7 @@ var imports = map[string][]string{
 
 	// importable fakes and harnesses, for tests only
 	"kms/service/servicetest": {"*"},
+	"seal/tpm/tpmtest":        {"seal/tpm"},
 	"auth/oidc/oidctest":      {},
 	"api/rest/resttest":       {},
 	"backup/place/s3test":     {},
@@ -137,7 +140,7 @@ var imports = map[string][]string{
 }
 
 // testOnly may be imported by tests and by each other, by nothing else.
-var testOnly = []string{"kms/service/servicetest", "auth/oidc/oidctest", "api/rest/resttest", "backup/place/s3test", "integration", "integration/cluster", "integration/freeport", "integration/released"}
+var testOnly = []string{"seal/tpm/tpmtest", "kms/service/servicetest", "auth/oidc/oidctest", "api/rest/resttest", "backup/place/s3test", "integration", "integration/cluster", "integration/freeport", "integration/released"}
 
 func TestImportRules(t *testing.T) {
 	seen := map[string]bool{}

@@ -29,27 +29,17 @@ func TestAutoUnseal(t *testing.T) {
 			}
 		}})}
 	nodes := r.c.Nodes
-	state := func(n *cluster.Node, want kms.AutoUnseal) {
-		t.Helper()
-		r.c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
-			h, err := n.Client().Health(ctx)
-			if err == nil && h.AutoUnseal != want {
-				err = notYet("it says %q, sealed %v", h.AutoUnseal, h.Sealed)
-			}
-			return err
-		})
-	}
 	serve := func() {
 		t.Helper()
 		for _, n := range nodes {
 			n.WaitServing()
-			state(n, kms.AutoUnsealReady)
+			unsealState(r.c, n, kms.AutoUnsealReady)
 		}
 	}
 
 	const page = "../docs/operations/auto-unseal.md"
 	r.done(strings.ReplaceAll(pageBlock(t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
-	state(nodes[0], kms.AutoUnsealMissing)
+	unsealState(r.c, nodes[0], kms.AutoUnsealMissing)
 	add := pageBlock(t, page, "that the nodes name:")
 	for _, n := range []*cluster.Node{nodes[0], nodes[2]} {
 		r.done(add[0]+" --addr "+n.APIAddr, r.c.Shares)
@@ -78,7 +68,7 @@ func TestAutoUnseal(t *testing.T) {
 	nodes[0].Start()
 	nodes[2].Start()
 	for _, n := range nodes {
-		state(n, kms.AutoUnsealShares)
+		unsealState(r.c, n, kms.AutoUnsealShares)
 	}
 
 	// Key shares end that for the cluster. A node that was sealed itself waits for its own.
@@ -87,14 +77,26 @@ func TestAutoUnseal(t *testing.T) {
 	r.cut()
 	nodes[0].WaitServing()
 	nodes[2].WaitServing()
-	state(nodes[1], kms.AutoUnsealShares)
+	unsealState(r.c, nodes[1], kms.AutoUnsealShares)
 	nodes[1].Unseal()
 	serve()
 
 	other.Stop()
 	r.cut()
 	nodes[2].WaitServing()
-	state(nodes[0], kms.AutoUnsealFailing)
+	unsealState(r.c, nodes[0], kms.AutoUnsealFailing)
 	r.c.Unseal()
 	nodes[0].WaitServing()
+}
+
+// unsealState waits until the health of a node has this auto_unseal.
+func unsealState(c *cluster.Cluster, n *cluster.Node, want kms.AutoUnseal) {
+	c.TB.Helper()
+	c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
+		h, err := n.Client().Health(ctx)
+		if err == nil && h.AutoUnseal != want {
+			err = notYet("it says %q, sealed %v", h.AutoUnseal, h.Sealed)
+		}
+		return err
+	})
 }

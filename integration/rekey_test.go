@@ -30,7 +30,11 @@ type rekeying struct {
 }
 
 func newRekeying(t *testing.T) *rekeying {
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	return rekeyingOf(t, cluster.Options{Processes: true})
+}
+
+func rekeyingOf(t *testing.T, o cluster.Options) *rekeying {
+	c := cluster.Start(t, o)
 	answer, err := c.Client().Encrypt(background(t), &kms.EncryptRequest{KeyID: createKey(t, c.Client(), "before"), Plaintext: []byte("before")})
 	check(t, err)
 	return &rekeying{t, c, answer.CiphertextBlob}

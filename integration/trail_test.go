@@ -24,8 +24,10 @@ import (
 
 // trailLine is what these tests read of a line of an audit file.
 type trailLine struct {
-	Name    string `json:"eventName"`
-	Details struct {
+	Name      string `json:"eventName"`
+	ErrorCode string
+	Details   struct {
+		Member                      string
 		AnchorSeq, Missing, HeadSeq uint64
 		AnchorHash, HeadHash        string
 		HeadTime                    int64

@@ -44,6 +44,6 @@ var (
 	AccountAliases = &Feature{Name: "Aliases of accounts", Level: 2, Fields: []string{"kms.Account.Alias"}}
 
 	// AutoUnseal has keys of providers in the seal configuration, which release 1 refuses then.
-	AutoUnseal = &Feature{Name: "Nodes that unseal by themselves", Level: 2, Calls: []string{"seal.held"},
+	AutoUnseal = &Feature{Name: "Nodes that unseal by themselves", Level: 2, Calls: []string{"seal.held", "seal.peer.look", "seal.peer.apply", "seal.peer.prove"},
 		Fields: []string{"seal.Config.Wrappers", "seal.Wrapper.Name", "seal.Wrapper.Made", "seal.Wrapper.Epoch", "seal.Wrapper.Key", "seal.Wrapper.Root"}}
 )

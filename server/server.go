@@ -131,7 +131,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	unsealing, err := autounseal.Provider(cfg.AutoUnseal)
+	unsealing, err := autounseal.Provider(cfg.AutoUnseal, cfg.Name, n.applicant)
 	if err != nil {
 		return nil, err
 	}
@@ -155,6 +155,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	}
 	s.openUsage()
 	s.openAnchors()
+	s.openSponsor(cfg)
 	s.openAutoUnseal(cfg, unsealing)
 	if err := s.openAPI(cfg, seams, svc); err != nil {
 		return s, err
@@ -218,10 +219,7 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: seams.UnsealExpiry,
 		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
 	s.closeLater("relay", func() error { n.relay.Close(); return nil })
-	ctx, cancel := context.WithCancel(context.Background())
-	bound := make(chan struct{})
-	go func() { defer close(bound); n.bindDirectory(ctx) }()
-	s.closeLater("binding of the data directory", func() error { cancel(); <-bound; return nil })
+	s.background("binding of the data directory", n.bindDirectory)
 	gossip, err := transport.NewGossip(n.transport, transport.GossipConfig{Name: cfg.Name, Advertise: cfg.PeerAddr,
 		Seeds: func() []string { return gossipSeeds(cfg) }, Logger: s.logs.Of("gossip")})
 	if err != nil {
@@ -393,6 +391,14 @@ func (s *Server) stop(err error) {
 
 func (s *Server) closeLater(name string, close func() error) {
 	s.closers = append(s.closers, closer{name, close})
+}
+
+// background runs f until the node closes, which waits for it.
+func (s *Server) background(name string, f func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() { defer close(done); f(ctx) }()
+	s.closeLater(name, func() error { cancel(); <-done; return nil })
 }
 
 // close closes what was opened, last first.

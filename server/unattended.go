@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
@@ -23,10 +22,11 @@ func (c *Config) validateAutoUnseal(bad func(string, ...any)) {
 	if c.AutoUnseal == "" {
 		return
 	}
-	if _, err := provider.New(c.AutoUnseal, func(string) string { return "" }); err != nil {
+	scheme, path, err := provider.Parse(c.AutoUnseal)
+	if err != nil {
 		bad("auto_unseal: %w", err)
 	}
-	if path, ok := strings.CutPrefix(c.AutoUnseal, provider.SchemeFile); ok && c.DataDir != "" && inside(c.DataDir, path) {
+	if scheme == provider.SchemeFile && c.DataDir != "" && inside(c.DataDir, path) {
 		bad("auto_unseal: a key file in data_dir opens every copy of it; keep it elsewhere, best on another disk")
 	}
 }
@@ -38,10 +38,7 @@ func (s *Server) openAutoUnseal(cfg Config, p provider.Provider) {
 	}
 	n := s.node
 	n.unattended = &autounseal.Unsealer{Node: unattended{n}, Provider: p, At: cfg.AutoUnseal, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() { defer close(done); n.unattended.Run(ctx) }()
-	s.closeLater("auto-unseal", func() error { cancel(); <-done; return nil })
+	s.background("auto-unseal", n.unattended.Run)
 }
 
 // unattended is the node as its provider unseals it.

@@ -19,7 +19,7 @@ func TestCallPeer(t *testing.T) {
 			t.Errorf("%q, %v, when the verdict is %v", answer, err, verdict)
 		}
 	}
-	if seen.Name != "b" || seen.KeyHash == ([32]byte{}) || b.Stats().CallsServed != 1 {
+	if seen.Name != "b" || seen.DialedAt != b.Addr().String() || seen.KeyHash == ([32]byte{}) || b.Stats().CallsServed != 1 {
 		t.Errorf("peer %+v, %d calls served", seen, b.Stats().CallsServed)
 	}
 }

@@ -274,7 +274,10 @@ func TestHelloIsExchanged(t *testing.T) {
 		if got.KeyHash == [32]byte{} {
 			t.Errorf("%s saw no key", name)
 		}
-		want.KeyHash = got.KeyHash
+		if (got.DialedAt != "") != want.Dialed {
+			t.Errorf("%s dialed %q", name, got.DialedAt)
+		}
+		want.KeyHash, want.DialedAt = got.KeyHash, got.DialedAt
 		if got != want {
 			t.Errorf("%s saw %+v", name, got)
 		}

@@ -136,7 +136,7 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 		return nil, fmt.Errorf("%w: node %s at %s: %w", ErrUnreachable, name, addr, err)
 	}
 	shown := t.shown.Load()
-	s, err := t.greet(ctx, raw, shown.client(name, channel))
+	s, err := t.greet(ctx, raw, addr, shown.client(name, channel))
 	if err == nil {
 		err = t.keep(s, shown)
 	}
@@ -153,7 +153,7 @@ func (t *Transport) dial(ctx context.Context, name, addr string, channel Channel
 }
 
 // greet is the dialer's half of accept. On error the caller closes raw.
-func (t *Transport) greet(ctx context.Context, raw net.Conn, conf *tls.Config) (*stream, error) {
+func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *tls.Config) (*stream, error) {
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	defer stop()
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
@@ -167,6 +167,7 @@ func (t *Transport) greet(ctx context.Context, raw net.Conn, conf *tls.Config) (
 	if err != nil {
 		return nil, err
 	}
+	s.peer.DialedAt = addr
 	if err := sendHello(conn, t.local()); err != nil {
 		return nil, err
 	}

@@ -55,9 +55,10 @@ type Hello struct {
 // Peer is a node at the other end of a stream, as it was when the stream opened.
 type Peer struct {
 	Hello
-	KeyHash [32]byte // SHA-256 of the certificate's SubjectPublicKeyInfo
-	Channel Channel
-	Dialed  bool // this node dialed
+	KeyHash  [32]byte // SHA-256 of the certificate's SubjectPublicKeyInfo
+	Channel  Channel
+	Dialed   bool   // this node dialed
+	DialedAt string // the host:port that it dialed; unlike PeerAddr, this is not the peer's word
 }
 
 // Config makes a Transport. Cert, CA, Name, Local and one of Listen and Listener are required.

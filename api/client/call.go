@@ -50,6 +50,8 @@ func targetOf(rt wire.Route, request any) target {
 		return target{pinned: !r.Cluster, again: never}
 	case *RootAccessKeyRequest: // a second one takes the place of the first
 		return target{again: anytime}
+	case *kms.AddAutoUnsealRequest: // another node would add its own provider
+		return target{pinned: true, again: anytime}
 	case *kms.SealRequest:
 		return target{pinned: !r.Cluster, again: anytime}
 	default:

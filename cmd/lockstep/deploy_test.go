@@ -116,6 +116,9 @@ func TestSystemdUnit(t *testing.T) {
 	if err := os.WriteFile(file, bytes.ReplaceAll(raw, []byte(start[0]), []byte("/bin/true")), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.CopyFS(file+".d", os.DirFS("../../deploy")); err != nil { // systemd reads the drop-ins among them, *.conf
+		t.Fatal(err)
+	}
 	if said, err := exec.Command(analyze, "verify", file).CombinedOutput(); err != nil || len(said) > 0 {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, said)
 	}

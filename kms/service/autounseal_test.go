@@ -23,7 +23,7 @@ func withKeyFile(t *testing.T) provider.Provider {
 	if err := provider.WriteFile(path); err != nil {
 		t.Fatal(err)
 	}
-	p, err := provider.New(provider.SchemeFile+path, nil)
+	p, err := provider.New(provider.SchemeFile+path, provider.Node{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
-// Package provider encrypts the keys by which a cluster unseals itself, without people: with a key in a file, in AWS KMS, or in a service
-// with the same API.
+// Package provider encrypts the keys by which a cluster unseals itself, without people: with a key in a file, in a TPM, in AWS KMS, or in a
+// service with the same API.
 //
 // A provider gets a key that wraps the root key, never the root key itself: without the cluster's seal configuration it opens nothing. The
 // package promises that a ciphertext of one cluster is refused for another. No error has a key or a credential in it, nor more of an answer
@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/awsenv"
+	"github.com/lockstep-kms/lockstep/seal/tpm"
 	"github.com/lockstep-kms/lockstep/secret"
 )
 
@@ -32,19 +33,43 @@ var ErrOtherKey = errors.New("the provider has another key")
 const (
 	SchemeFile = "file:"
 	SchemeKMS  = "aws-kms:"
+	SchemeTPM  = "tpm:"
+	SchemePeer = "peer:"
 )
 
 const keySize = 32
 
-// New returns the provider at an address: file:PATH, or aws-kms:KEY, which env says how to reach.
-func New(at string, env awsenv.Env) (Provider, error) {
-	if path, ok := strings.CutPrefix(at, SchemeFile); ok && path != "" {
-		return keyFile{path}, nil
+// Node is what providers need of the node that they unseal.
+type Node struct {
+	Name  string
+	Env   awsenv.Env             // says how to reach a KMS
+	Peers func(tpm.Key) Provider // returns the provider that asks the other nodes
+}
+
+// New returns the provider at an address: file:PATH, aws-kms:KEY, tpm:DEVICE or peer:DEVICE.
+func New(at string, node Node) (Provider, error) {
+	scheme, rest, err := Parse(at)
+	switch scheme {
+	case SchemeFile:
+		return keyFile{rest}, nil
+	case SchemeKMS:
+		return newKMS(rest, node.Env)
+	case SchemeTPM:
+		return inTPM{SchemeTPM + node.Name, tpm.At(rest)}, nil
+	case SchemePeer:
+		return node.Peers(tpm.At(rest)), nil
 	}
-	if key, ok := strings.CutPrefix(at, SchemeKMS); ok && key != "" {
-		return newKMS(key, env)
+	return nil, err
+}
+
+// Parse splits the address of a provider.
+func Parse(at string) (scheme, rest string, err error) {
+	for _, scheme := range []string{SchemeFile, SchemeKMS, SchemeTPM, SchemePeer} {
+		if rest, ok := strings.CutPrefix(at, scheme); ok && rest != "" {
+			return scheme, rest, nil
+		}
 	}
-	return nil, errors.New("a provider is file:PATH or aws-kms:KEY, such as file:/etc/lockstep/unseal.key or aws-kms:alias/lockstep")
+	return "", "", errors.New("a provider is aws-kms:KEY, tpm:DEVICE, peer:DEVICE or file:PATH, such as aws-kms:alias/lockstep or tpm:/dev/tpmrm0")
 }
 
 // Knows reports whether a provider's address and the name of a key are of one scheme.

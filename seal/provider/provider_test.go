@@ -3,6 +3,7 @@ package provider
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/platform"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
 )
 
 func none(string) string { return "" }
@@ -20,15 +22,15 @@ func none(string) string { return "" }
 func TestAddresses(t *testing.T) {
 	for at, good := range map[string]bool{
 		"file:/etc/k": true, "aws-kms:alias/k": true, "aws-kms:arn:aws:kms:eu-west-1:111122223333:key/x": true,
-		"": false, "file:": false, "aws-kms:": false, "/etc/k": false, "kms:k": false,
+		"": false, "tpm:/dev/tpmrm0": true, "tpm:": false, "peer:": false, "file:": false, "aws-kms:": false, "/etc/k": false, "kms:k": false,
 	} {
-		if _, err := New(at, none); (err == nil) != good {
+		if _, err := newWith(at, none); (err == nil) != good {
 			t.Errorf("%q: %v", at, err)
 		}
 	}
 	for endpoint, good := range map[string]bool{"https://kms.example.com:8200": true, "http://127.0.0.1:1": true, "http://[::1]:1": true,
 		"http://kms.example.com": false, "kms.example.com": false, "ftp://127.0.0.1": false, "https://u:p@kms.example.com": false} {
-		_, err := New("aws-kms:k", func(name string) string {
+		_, err := newWith("aws-kms:k", func(name string) string {
 			if name == "AWS_ENDPOINT_URL_KMS" {
 				return endpoint
 			}
@@ -91,7 +93,7 @@ func TestKeyFile(t *testing.T) {
 	if err := WriteFile(path); err == nil {
 		t.Error("a key file was replaced")
 	}
-	p, err := New("file:"+path, none)
+	p, err := newWith("file:"+path, none)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -186,7 +188,7 @@ func fakeKMS(t *testing.T, answer http.HandlerFunc) (awsVariables func(string) s
 }
 
 func TestKMS(t *testing.T) {
-	p, err := New("aws-kms:alias/k", fakeKMS(t, nil))
+	p, err := newWith("aws-kms:alias/k", fakeKMS(t, nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +218,7 @@ func TestKMSRefusals(t *testing.T) {
 			io.WriteString(w, `{"KeyId":"k","CiphertextBlob":"AAAA","Plaintext":"AAAA"}`)
 		}, "something else"},
 	} {
-		p, err := New("aws-kms:alias/k", fakeKMS(t, tt.answer))
+		p, err := newWith("aws-kms:alias/k", fakeKMS(t, tt.answer))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -225,7 +227,7 @@ func TestKMSRefusals(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	p, err := New("aws-kms:k", none)
+	p, err := newWith("aws-kms:k", none)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +245,7 @@ func TestClusters(t *testing.T) {
 		`<html>`:                            0,
 		`{"unseal_clusters":["0a"` + strings.Repeat(`,"0a"`, 99) + `]}`: maxClusters,
 	} {
-		p, err := New("aws-kms:k", fakeKMS(t, func(w http.ResponseWriter, q *http.Request) {
+		p, err := newWith("aws-kms:k", fakeKMS(t, func(w http.ResponseWriter, q *http.Request) {
 			if q.URL.Path != "/v1/sys/health" || q.Header.Get("Authorization") != "" {
 				t.Errorf("%s %v", q.URL, q.Header)
 			}
@@ -254,6 +256,27 @@ func TestClusters(t *testing.T) {
 		}
 		if got := p.Clusters(t.Context()); len(got) != want {
 			t.Errorf("%s: %q", body, got)
+		}
+	}
+}
+
+func newWith(at string, env func(string) string) (Provider, error) { return New(at, Node{Env: env}) }
+
+func TestTPM(t *testing.T) {
+	p := inTPM{"tpm:a", tpmtest.NewSoft(t)}
+	name, ciphertext, err := p.Encrypt(t.Context(), "one", []byte("key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if key, err := p.Decrypt(t.Context(), "one", name, ciphertext); err != nil || string(key) != "key" {
+		t.Error(err)
+	}
+	if _, err := p.Decrypt(t.Context(), "two", name, ciphertext); err == nil {
+		t.Error("it opens for another cluster")
+	}
+	for _, other := range []inTPM{{"tpm:b", p.key}, {"tpm:a", tpmtest.NewSoft(t)}} {
+		if _, err := other.Decrypt(t.Context(), "one", name, ciphertext); !errors.Is(err, ErrOtherKey) {
+			t.Errorf("%s: %v", other.name, err)
 		}
 	}
 }

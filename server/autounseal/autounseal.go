@@ -154,7 +154,7 @@ func (u *Unsealer) look(ctx context.Context) {
 	u.due = time.Now().Add(wait/2 + rand.N(wait/2)) // nodes that lost their power together do not ask together
 }
 
-var errNoWrapper = errors.New("the cluster has no key of this provider since its shares or its state were replaced, or never had one: 'lockstep operator auto-unseal add' makes one")
+var errNoWrapper = errors.New("the cluster has no key of this provider: none was added, or key shares, state or TPM were replaced since; 'lockstep operator auto-unseal add' makes one")
 
 var errCycle = errors.New("the cluster that has its key is itself unsealed by this one: when both are down, only key shares unseal them")
 

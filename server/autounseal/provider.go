@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/lockstep-kms/lockstep/seal/provider"
+	"github.com/lockstep-kms/lockstep/seal/tpm"
 )
 
 // variable is the environment as it counts for unsealing: backups may go to somebody else, with other credentials.
@@ -17,11 +18,11 @@ func variable(name string) string {
 }
 
 // Provider returns the one at an address, which the environment says how to reach; nil when there is no address.
-func Provider(at string) (provider.Provider, error) {
+func Provider(at, node string, peers func(tpm.Key) provider.Provider) (provider.Provider, error) {
 	if at == "" {
 		return nil, nil
 	}
-	p, err := provider.New(at, variable)
+	p, err := provider.New(at, provider.Node{Name: node, Env: variable, Peers: peers})
 	if err != nil {
 		return nil, fmt.Errorf("auto_unseal: %w", err)
 	}

@@ -1,0 +1,202 @@
+package tpm
+
+import (
+	"context"
+	"crypto/ecdh"
+	"crypto/fips140"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/google/go-tpm/tpm2"
+	"github.com/google/go-tpm/tpm2/transport"
+
+	"github.com/lockstep-kms/lockstep/secret"
+)
+
+const (
+	coordinateSize = 32
+	socketTimeout  = time.Minute // for all commands of one use; a device has the time-outs of its driver
+)
+
+// template describes the key. A TPM derives a primary key from its owner seed and the template, so the key is the same at every use and
+// needs no storage. The template is a stored format: any change gives another key.
+func template() tpm2.TPMTPublic {
+	return tpm2.TPMTPublic{
+		Type:    tpm2.TPMAlgECC,
+		NameAlg: tpm2.TPMAlgSHA256,
+		ObjectAttributes: tpm2.TPMAObject{FixedTPM: true, FixedParent: true, SensitiveDataOrigin: true, UserWithAuth: true, Decrypt: true,
+			NoDA: true}, // power cuts count as failed tries, and would lock the key in the end
+		Parameters: tpm2.NewTPMUPublicParms(tpm2.TPMAlgECC, &tpm2.TPMSECCParms{CurveID: tpm2.TPMECCNistP256}),
+		Unique:     tpm2.NewTPMUPublicID(tpm2.TPMAlgECC, &tpm2.TPMSECCPoint{X: tpm2.TPM2BECCParameter{Buffer: []byte("lockstep/seal/tpm/1")}}),
+	}
+}
+
+// Device is the Key in a TPM. It is safe for concurrent use.
+type Device struct {
+	path string
+	busy chan struct{} // capacity 1: a TPM that hangs holds one goroutine, however often it is asked
+}
+
+// At returns the TPM at a path: a device such as /dev/tpmrm0, or the Unix socket of an emulator. The path is opened at each use.
+func At(path string) *Device { return &Device{path: path, busy: make(chan struct{}, 1)} }
+
+// Public implements Key.
+func (d *Device) Public(ctx context.Context) (*ecdh.PublicKey, error) {
+	point, err := d.use(ctx, func(k loaded) ([]byte, error) { return k.public.Bytes(), nil })
+	if err != nil {
+		return nil, err
+	}
+	return ecdh.P256().NewPublicKey(point)
+}
+
+// ECDH implements Key.
+func (d *Device) ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error) {
+	return d.use(ctx, func(k loaded) ([]byte, error) {
+		// The session's salt is encrypted to this key. So a device on the bus that shows its own key must be refused first.
+		if !k.public.Equal(own) {
+			return nil, ErrOtherKey
+		}
+		session := tpm2.HMAC(tpm2.TPMAlgSHA256, 16, tpm2.Salted(k.handle, *k.area), tpm2.AESEncryption(128, tpm2.EncryptInOut))
+		point := remote.Bytes()[1:]
+		answer, err := tpm2.ECDHZGen{
+			KeyHandle: tpm2.AuthHandle{Handle: k.handle, Name: k.name, Auth: session},
+			InPoint: tpm2.New2B(tpm2.TPMSECCPoint{
+				X: tpm2.TPM2BECCParameter{Buffer: point[:coordinateSize]},
+				Y: tpm2.TPM2BECCParameter{Buffer: point[coordinateSize:]},
+			}),
+		}.Execute(k.tpm)
+		if err != nil {
+			return nil, err
+		}
+		defer secret.Wipe(answer.OutPoint.Bytes())
+		shared, err := answer.OutPoint.Contents()
+		if err != nil {
+			return nil, err
+		}
+		defer secret.Wipe(shared.X.Buffer)
+		defer secret.Wipe(shared.Y.Buffer)
+		return padded(shared.X), nil
+	})
+}
+
+// loaded is the key while a TPM holds it.
+type loaded struct {
+	tpm    transport.TPM
+	handle tpm2.TPMHandle
+	name   tpm2.TPM2BName
+	area   *tpm2.TPMTPublic
+	public *ecdh.PublicKey
+}
+
+// use runs f with the key, and waits for it until ctx ends: a command cannot be interrupted.
+func (d *Device) use(ctx context.Context, f func(loaded) ([]byte, error)) ([]byte, error) {
+	type result struct {
+		out []byte
+		err error
+	}
+	done := make(chan result)
+	select {
+	case d.busy <- struct{}{}:
+		go func() {
+			defer func() { <-d.busy }()
+			out, err := d.run(f)
+			select {
+			case done <- result{out, err}:
+			case <-ctx.Done():
+				secret.Wipe(out)
+			}
+		}()
+	case <-ctx.Done():
+	}
+	select {
+	case r := <-done:
+		if r.err != nil {
+			return nil, fmt.Errorf("the TPM at %s: %w", d.path, withRemedy(r.err))
+		}
+		return r.out, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("the TPM at %s does not answer: %w", d.path, ctx.Err())
+	}
+}
+
+func (d *Device) run(f func(loaded) ([]byte, error)) (out []byte, err error) {
+	if fips140.Enforced() {
+		return nil, errors.New("its encrypted sessions use AES-CFB, which GODEBUG=fips140=only forbids; use fips140=on")
+	}
+	conn, err := open(d.path)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return withKey(transport.FromReadWriter(conn), f)
+}
+
+func withKey(t transport.TPM, f func(loaded) ([]byte, error)) (out []byte, err error) {
+	defer func() {
+		if recover() != nil { // the library trusts lengths and algorithms in answers
+			out, err = nil, errors.New("its answer cannot be read")
+		}
+	}()
+	made, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(template())}.Execute(t)
+	if err != nil {
+		return nil, err
+	}
+	defer tpm2.FlushContext{FlushHandle: made.ObjectHandle}.Execute(t) // a TPM has room for as few as three keys
+	k := loaded{tpm: t, handle: made.ObjectHandle, name: made.Name}
+	if k.area, err = made.OutPublic.Contents(); err != nil {
+		return nil, err
+	}
+	point, err := k.area.Unique.ECC()
+	if err != nil {
+		return nil, err
+	}
+	if k.public, err = ecdh.P256().NewPublicKey(slices.Concat([]byte{4}, padded(point.X), padded(point.Y))); err != nil {
+		return nil, err
+	}
+	return f(k)
+}
+
+// padded returns a copy of a coordinate with the leading zeros that a TPM may leave out.
+func padded(c tpm2.TPM2BECCParameter) []byte {
+	return slices.Concat(make([]byte, max(0, coordinateSize-len(c.Buffer))), c.Buffer)
+}
+
+// open refuses files and disks: a mistyped path must not have commands written over its data.
+func open(path string) (io.ReadWriteCloser, error) {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.Mode()&fs.ModeCharDevice != 0:
+		return os.OpenFile(path, os.O_RDWR, 0)
+	case info.Mode()&fs.ModeSocket == 0:
+		return nil, errors.New("the path is neither a TPM device nor a socket")
+	}
+	conn, err := net.DialTimeout("unix", path, socketTimeout)
+	if err != nil {
+		return nil, err
+	}
+	_ = conn.SetDeadline(time.Now().Add(socketTimeout)) // fails only when closed
+	return conn, nil
+}
+
+// withRemedy never advises to clear the TPM: that destroys the keys of other programs, such as those of encrypted disks.
+func withRemedy(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%w; enable the TPM in the firmware, and pass the device to the node's service or container", err)
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w; add the node's user to the device's group, usually tss", err)
+	case errors.Is(err, tpm2.TPMRCBadAuth), errors.Is(err, tpm2.TPMRCHierarchy):
+		return fmt.Errorf("its owner hierarchy has a password or is disabled, so use another provider on this machine (%w)", err)
+	case errors.Is(err, tpm2.TPMRCObjectMemory), errors.Is(err, tpm2.TPMRCSessionMemory):
+		return fmt.Errorf("%w; use the kernel's resource manager, /dev/tpmrm0", err)
+	}
+	return err
+}

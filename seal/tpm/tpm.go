@@ -1,0 +1,95 @@
+// Package tpm encrypts to a key that a TPM 2.0 cannot export. Anybody who knows the public key can encrypt; only that TPM can decrypt.
+//
+// It promises that nothing is stored in the TPM, that no secret crosses its bus in clear, that no call counts towards its lockout, and that
+// a TPM which hangs or answers nonsense fails the call and nothing else.
+package tpm
+
+import (
+	"context"
+	"crypto/ecdh"
+	"crypto/hpke"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/secret"
+)
+
+// A ciphertext is HPKE (RFC 9180) in base mode, with DHKEM(P-256, HKDF-SHA256), HKDF-SHA256 and AES-256-GCM:
+//
+//	+-----------+-------------------------+--------+------------+
+//	| version 1 | the TPM's public key 65 | enc 65 | ciphertext |   info = the caller's label
+//	+-----------+-------------------------+--------+------------+
+const (
+	version = 1
+
+	// PublicSize is the length of a public key: an uncompressed point of P-256.
+	PublicSize = 65
+)
+
+// Key is a private P-256 key that stays where it is. Device is the real one.
+type Key interface {
+	Public(ctx context.Context) (*ecdh.PublicKey, error)
+	// ECDH returns the secret shared with remote. The error is ErrOtherKey when own is not this key's public key.
+	ECDH(ctx context.Context, own, remote *ecdh.PublicKey) ([]byte, error)
+}
+
+// ErrOtherKey says that a ciphertext was made for another TPM, or for this one before it was cleared.
+var ErrOtherKey = errors.New("the TPM was replaced or cleared")
+
+var errMalformed = errors.New("this is no ciphertext for a TPM")
+
+// Encrypt encrypts to a TPM's public key. The ciphertext opens under the same label only.
+func Encrypt(to *ecdh.PublicKey, label string, plaintext []byte) ([]byte, error) {
+	recipient, err := hpke.NewDHKEMPublicKey(to)
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := hpke.Seal(recipient, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(label), plaintext)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat([]byte{version}, to.Bytes(), sealed), nil
+}
+
+// Decrypt returns what Encrypt was given. The caller wipes it.
+func Decrypt(ctx context.Context, key Key, label string, ciphertext []byte) (secret.Bytes, error) {
+	if len(ciphertext) < 1+2*PublicSize || ciphertext[0] != version {
+		return nil, errMalformed
+	}
+	own, err := ecdh.P256().NewPublicKey(ciphertext[1 : 1+PublicSize])
+	if err != nil {
+		return nil, errMalformed
+	}
+	e := &exchange{ctx: ctx, key: key, own: own}
+	defer func() { e.shared.Wipe() }()
+	recipient, err := hpke.NewDHKEMPrivateKey(e)
+	if err != nil {
+		return nil, err
+	}
+	plaintext, err := hpke.Open(recipient, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(label), ciphertext[1+PublicSize:])
+	switch {
+	case e.err != nil:
+		return nil, e.err
+	case err != nil:
+		return nil, fmt.Errorf("the ciphertext does not open with the TPM's key: %w", err)
+	}
+	return plaintext, nil
+}
+
+// exchange is one use of a Key, as an ecdh.KeyExchanger.
+type exchange struct {
+	ctx    context.Context
+	key    Key
+	own    *ecdh.PublicKey
+	shared secret.Bytes
+	err    error
+}
+
+func (e *exchange) PublicKey() *ecdh.PublicKey { return e.own }
+func (e *exchange) Curve() ecdh.Curve          { return ecdh.P256() }
+
+func (e *exchange) ECDH(remote *ecdh.PublicKey) ([]byte, error) {
+	e.shared, e.err = e.key.ECDH(e.ctx, e.own, remote)
+	return e.shared, e.err
+}

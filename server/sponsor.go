@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/seal/provider"
+	"github.com/lockstep-kms/lockstep/seal/tpm"
+	"github.com/lockstep-kms/lockstep/server/peerunseal"
+	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+const eventUnsealPeer = "UnsealPeer"
+
+// openSponsor has this node unseal the members that the share holders have allowed it for.
+func (s *Server) openSponsor(cfg Config) {
+	configured := map[string]string{}
+	for _, p := range cfg.Peers {
+		configured[p.Name] = p.Addr
+	}
+	n := s.node
+	s.background("unsealing of peers", peerunseal.NewSponsor(amongPeers{n.replica, n}, n.transport, configured).Run)
+}
+
+// applicant returns the provider by which the other members unseal this node.
+func (n *node) applicant(key tpm.Key) provider.Provider {
+	return peerunseal.NewApplicant(amongPeers{n.replica, n}, n.transport, key)
+}
+
+// amongPeers implements peerunseal.Node.
+type amongPeers struct {
+	*replica.Replica
+	n *node
+}
+
+func (a amongPeers) Hello() transport.Hello {
+	return transport.Hello{Name: a.n.cfg.Name, NodeID: a.n.dir.NodeID(), PeerAddr: a.n.cfg.PeerAddr}
+}
+
+func (a amongPeers) Others(ctx context.Context) []string { return a.n.otherMembers(ctx) }
+
+func (amongPeers) Uptime() time.Duration { return platform.Running() }
+
+func (a amongPeers) Keys() (*seal.Barrier, []seal.Wrapper) {
+	v, held := a.n.catalog.View(), a.n.dir.Held()
+	if v == nil || held.Node || held.Cluster {
+		return nil, nil
+	}
+	c, _, err := v.SealConfig()
+	if err != nil {
+		return v.Barrier(), nil
+	}
+	return v.Barrier(), slices.DeleteFunc(slices.Clone(c.Wrappers), func(w seal.Wrapper) bool { return w.Epoch != v.Epoch() })
+}
+
+func (a amongPeers) Record(ctx context.Context, p transport.Peer, refusal error) error {
+	if refusal != nil {
+		refusal = kms.Errorf(kms.CodeAccessDenied, "%s does not unseal %s: %s.", a.n.cfg.Name, p.Name, kms.PrintableTo(refusal.Error(), 512))
+	}
+	return a.n.write(ctx, a.n.calledBy(ctx, p, eventUnsealPeer, audit.Pair{Key: "member", Value: p.Name}, audit.Pair{Key: "address", Value: p.PeerAddr}), refusal)
+}
