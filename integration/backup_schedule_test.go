@@ -63,7 +63,7 @@ func backsItselfUp(t *testing.T, nodes int, to string, p place.Place, env []stri
 	c.Unseal()
 	last := backups(1)[0]
 	o := operator{t, c, t.TempDir(), env}
-	for _, command := range page(t, "Scheduled backups") {
+	for _, command := range page(t, "backups.md", "Scheduled backups") {
 		for i := range command {
 			command[i] = strings.Replace(command[i], "/srv/lockstep-backups", to, 1)
 		}

@@ -53,10 +53,10 @@ func (o operator) must(into any, args ...string) {
 	}
 }
 
-// page returns the commands of a section of docs/operations.md.
-func page(t *testing.T, section string) (all [][]string) {
+// page returns the commands of a section of a page in docs/operations.
+func page(t *testing.T, file, section string) (all [][]string) {
 	t.Helper()
-	text, err := os.ReadFile("../docs/operations.md")
+	text, err := os.ReadFile("../docs/operations/" + file)
 	check(t, err)
 	_, after, _ := strings.Cut(string(text), "\n## "+section+"\n")
 	after, _, _ = strings.Cut(after, "\n## ")
@@ -68,7 +68,7 @@ func page(t *testing.T, section string) (all [][]string) {
 		}
 	}
 	if len(all) == 0 {
-		t.Fatalf("docs/operations.md has no commands under %q", section)
+		t.Fatalf("docs/operations/%s has no commands under %q", file, section)
 	}
 	return all
 }
@@ -96,7 +96,7 @@ func TestAllDisksAreLost(t *testing.T) {
 	check(t, err)
 
 	l := cryptoLoad(key, c.Nodes...)
-	for _, command := range page(t, "Backups") {
+	for _, command := range page(t, "backups.md", "Taking a backup") {
 		o.must(nil, command...)
 	}
 	l.end(t)
@@ -108,7 +108,7 @@ func TestAllDisksAreLost(t *testing.T) {
 		n.Wipe()
 		n.Start()
 	}
-	for _, command := range page(t, "Restoring") {
+	for _, command := range page(t, "restore.md", "When all disks are lost") {
 		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 			if problem, err := o.run(nil, command...); err != nil {
 				return notYet("%s", problem)
@@ -166,7 +166,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	for _, command := range page(t, "Restoring") {
+	for _, command := range page(t, "restore.md", "When all disks are lost") {
 		c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 			if problem, err := o.run(nil, command...); err != nil {
 				return notYet("%s", problem)

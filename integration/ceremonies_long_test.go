@@ -132,7 +132,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 	})
 	step("a restored backup", func() {
 		o := operator{t, c, t.TempDir(), nil}
-		for _, command := range page(t, "Backups") {
+		for _, command := range page(t, "backups.md", "Taking a backup") {
 			o.must(nil, command...)
 		}
 		c.Stop()
@@ -140,7 +140,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Wipe()
 			n.Start()
 		}
-		if said, err := o.run(nil, page(t, "Restoring")[0]...); err == nil || !strings.Contains(said, "missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
+		if said, err := o.run(nil, page(t, "restore.md", "When all disks are lost")[0]...); err == nil || !strings.Contains(said, "missing: "+gone.Name+". Leave machines that are gone for good out of 'peers'") {
 			t.Errorf("with a node in 'peers' that is gone it says: %s, %v", said, err)
 		}
 		for _, n := range c.Nodes {
@@ -150,7 +150,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 			n.Configure(cfg)
 			n.Start()
 		}
-		for _, command := range page(t, "Restoring") {
+		for _, command := range page(t, "restore.md", "When all disks are lost") {
 			c.Eventually(30*time.Second, strings.Join(command, " "), func(context.Context) error {
 				if problem, err := o.run(nil, command...); err != nil {
 					return notYet("%s", problem)

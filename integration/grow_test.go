@@ -12,7 +12,7 @@ import (
 )
 
 // TestGrowAndShrink makes a cluster that was started with one node one of three and of five, shrinks it to three, replaces a node
-// and shrinks it to one, under load and by the commands of docs/operations.md: no request fails.
+// and shrinks it to one, under load and by the commands of docs/operations/members.md: no request fails.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
 	c := cluster.Start(t, cluster.Options{Nodes: 6, Stopped: true, Config: func(i int, c *server.Config) {
@@ -22,7 +22,7 @@ func TestGrowAndShrink(t *testing.T) {
 			c.Peers = []server.Peer{all[0], all[i]} // itself, and one member
 		}
 	}})
-	const page, section = "operations.md", "Growing and shrinking"
+	const page, section = "operations/members.md", "Growing and shrinking"
 	c.Nodes[0].Start()
 	c.Init()
 	c.Unseal()

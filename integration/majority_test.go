@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 )
 
-// TestOneDirectoryIsLeft has two of three nodes lose their disks for good and goes the way of "When a majority is lost" in
-// docs/operations.md, command for command.
+// TestOneDirectoryIsLeft has two of three nodes lose their disks for good and follows
+// docs/operations/lost-majority.md, command for command.
 func TestOneDirectoryIsLeft(t *testing.T) {
 	t.Parallel()
 	c := cluster.Start(t, cluster.Options{})

@@ -290,11 +290,11 @@ func TestRenewalBesideRelease1(t *testing.T) {
 	oneCluster(t, c)
 }
 
-// TestNewCAByItsPage replaces the CA of a running cluster by the commands of docs/operations.md, and the certificates keep their keys.
+// TestNewCAByItsPage replaces the CA of a running cluster by the commands of docs/operations/certificates.md, and the certificates keep their keys.
 func TestNewCAByItsPage(t *testing.T) {
 	t.Parallel()
 	c := cluster.Start(t, cluster.Options{})
-	const page, section = "operations.md", "Renewing certificates"
+	const page, section = "operations/certificates.md", "Rotating the CA"
 	dir := t.TempDir()
 	check(t, c.CA.Save(filepath.Join(dir, "ca")))
 	check(t, os.Mkdir(filepath.Join(dir, "certs"), 0o700))

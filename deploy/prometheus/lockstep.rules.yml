@@ -28,7 +28,7 @@ groups:
         annotations:
           summary: "Prometheus does not scrape every member of {{ $labels.job }}"
           description: "The cluster has {{ $value }} members, and fewer of them are targets: nothing would be said of the others."
-          runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations.md, Replacing a node)."
+          runbook: "Add the members that 'lockstep operator members' shows to the targets, or remove those that are gone for good (docs/operations/members.md, Replacing a node)."
       - alert: LockstepNodeSealed
         expr: lockstep_sealed == 1 and on (job, instance) lockstep_initialized == 1
         for: 5m
@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} loses its quorum with the next node"
           description: "The leader hears of {{ $value }} healthy voters. One more that fails and changes are refused."
-          runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations.md, Replacing a node)."
+          runbook: "Bring back the voters that 'lockstep operator members' shows as unhealthy, or replace them (docs/operations/members.md, Replacing a node)."
       - alert: LockstepLeaderUnstable
         expr: max by (job) (increase(lockstep_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}
@@ -199,7 +199,7 @@ groups:
         annotations:
           summary: "No node of {{ $labels.job }} makes backups by schedule"
           description: "When the nodes' disks are lost, every key is, and with the keys all that they have encrypted."
-          runbook: "Set backup.schedule and backup.to on every node (docs/operations.md, Scheduled backups). If something else runs 'lockstep operator snapshot save' and is watched, take this rule out."
+          runbook: "Set backup.schedule and backup.to on every node (docs/operations/backups.md, Scheduled backups). If something else runs 'lockstep operator snapshot save' and is watched, take this rule out."
   - name: lockstep-keys
     rules:
       # What is due is asked of nodes whose view is fresh only: one that is cut off does not see that it was done.
