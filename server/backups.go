@@ -35,19 +35,27 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 	}
 }
 
+// backupPlace returns the directory or bucket, without touching it.
+func backupPlace(to string) (place.Place, error) {
+	if !strings.HasPrefix(to, place.Scheme) {
+		return place.Directory{Path: to, Spare: spare}, nil
+	}
+	b, err := place.NewBucket(to, os.Getenv)
+	if err != nil {
+		return nil, fmt.Errorf("backup.to: %w", err)
+	}
+	return b, nil
+}
+
 // openBackups makes backups by schedule, if the node is to.
 func (s *Server) openBackups(cfg Config) error {
 	if cfg.Backup.Schedule == 0 {
 		return nil
 	}
 	n := s.node
-	var to place.Place = place.Directory{Path: cfg.Backup.To, Spare: spare}
-	if strings.HasPrefix(cfg.Backup.To, place.Scheme) {
-		b, err := place.NewBucket(cfg.Backup.To, os.Getenv)
-		if err != nil {
-			return fmt.Errorf("backup.to: %w", err)
-		}
-		to = b
+	to, err := backupPlace(cfg.Backup.To)
+	if err != nil {
+		return err
 	}
 	n.Backups = &snapshots.Schedule{Keeper: n.Keeper, Place: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
 		Turn: n.mayBackUp, Tell: func(event, file string) { n.tell(event, audit.Pair{Key: "file", Value: file}) }, Logger: s.logs.Of("service")}

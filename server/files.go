@@ -13,7 +13,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/metrics"
+	"github.com/lockstep-kms/lockstep/seal/provider"
+	"github.com/lockstep-kms/lockstep/seal/tpm"
 	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/text"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -63,6 +66,9 @@ func readFiles(cfg Config) (*files, error) {
 		}
 	}
 	f.sinks.Store(&sinks)
+	_, unsealing := autounseal.Provider(cfg.AutoUnseal, cfg.Name, func(tpm.Key) provider.Provider { return nil })
+	_, backups := backupPlace(cfg.Backup.To)
+	errs = append(errs, unsealing, backups) // these two depend on the environment
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}

@@ -89,6 +89,9 @@ var past = transport.Validity{From: time.Now().Add(-48 * time.Hour), For: 24 * t
 
 // What --check says is what the start says, and neither has opened or written anything by then.
 func TestCheckIsTheStart(t *testing.T) {
+	t.Setenv("AWS_ENDPOINT_URL_KMS", "127.0.0.1:1")
+	t.Setenv("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:1")
+	t.Setenv("AWS_CA_BUNDLE", "/nowhere/ca.pem")
 	other, err := transport.NewCA("other", transport.Validity{})
 	if err != nil {
 		t.Fatal(err)
@@ -101,9 +104,11 @@ func TestCheckIsTheStart(t *testing.T) {
 		"another name": {func(ca *transport.CA, cfg *Config) {
 			issueNode(t, ca, cfg.PeerTLS, "node-1", transport.Validity{})
 		}, `peer_tls: this node's certificate names node "node-1", but the node is "node-0"`},
-		"expired":         {func(ca *transport.CA, cfg *Config) { issueNode(t, ca, cfg.PeerTLS, "node-0", past) }, "expired"},
-		"another key":     {func(ca *transport.CA, cfg *Config) { cfg.APITLS.KeyFile = cfg.PeerTLS.KeyFile }, "api_tls: certificate"},
-		"no CA in a file": {func(_ *transport.CA, cfg *Config) { cfg.APITLS.CAFile = cfg.APITLS.KeyFile }, "api_tls: "},
+		"expired":           {func(ca *transport.CA, cfg *Config) { issueNode(t, ca, cfg.PeerTLS, "node-0", past) }, "expired"},
+		"another key":       {func(ca *transport.CA, cfg *Config) { cfg.APITLS.KeyFile = cfg.PeerTLS.KeyFile }, "api_tls: certificate"},
+		"no CA in a file":   {func(_ *transport.CA, cfg *Config) { cfg.APITLS.CAFile = cfg.APITLS.KeyFile }, "api_tls: "},
+		"a KMS without URL": {func(_ *transport.CA, cfg *Config) { cfg.AutoUnseal = "aws-kms:k" }, "auto_unseal: AWS_ENDPOINT_URL_KMS"},
+		"a bucket's CA":     {func(_ *transport.CA, cfg *Config) { cfg.Backup.To, cfg.Backup.Schedule = "s3://b", time.Hour }, "backup.to: "},
 		"a collector's CA": {func(_ *transport.CA, cfg *Config) {
 			cfg.Audit.Sinks = []string{"syslog+tls://collector.example:6514?ca_file=/nowhere/ca.pem"}
 		}, "audit.sinks: syslog+tls://collector.example:6514"},
