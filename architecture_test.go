@@ -133,6 +133,7 @@ var imports = map[string][]string{
 	"bench/audit":    {"bench/lab"},
 	"bench/raft":     {"bench/lab"},
 	"bench/reseal":   {"bench/lab"},
+	"bench/restore":  {"bench/lab"},
 	"bench/create":   {"bench/lab"},
 	"bench/failover": {"bench/lab"},
 	"bench/scale":    {"bench/lab"},

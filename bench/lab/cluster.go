@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -34,9 +35,10 @@ type Cluster struct {
 
 	env      map[string]string
 	envFile  string
-	dev      *Process // nil when another process runs the cluster
-	program  string   // lockstep
-	kept     string   // the data folder
+	dev      *Process   // nil when another process runs the cluster
+	servers  []*Process // the nodes after LoseDisks
+	program  string     // lockstep
+	kept     string     // the data folder
 	basePort int
 }
 
@@ -88,16 +90,47 @@ func (c *Cluster) Serve(ctx context.Context, settings ...string) error {
 		return err
 	}
 	c.Nodes[0].PID = c.dev.PID()
-	err = c.dev.Await(ctx, func() bool {
-		unseal := exec.CommandContext(ctx, c.program, "operator", "unseal")
-		unseal.Env = append(os.Environ(), "LOCKSTEP_ADDR="+c.Nodes[0].URL)
-		unseal.Stdin = strings.NewReader(c.env["LOCKSTEP_UNSEAL_SHARES"])
-		return unseal.Run() == nil
-	})
+	err = c.dev.Await(ctx, func() bool { return c.Command(ctx, "operator", "unseal") == nil })
 	if err != nil {
 		return err
 	}
 	return c.AwaitReady(ctx)
+}
+
+// LoseDisks ends a cluster that StartDev started, and starts its nodes again with empty data directories. It returns once one of them leads.
+func (c *Cluster) LoseDisks(ctx context.Context) error {
+	c.dev.Stop()
+	c.dev = nil
+	for i := range c.Nodes {
+		dir := filepath.Join(c.kept, fmt.Sprint("node-", i))
+		if err := os.RemoveAll(filepath.Join(dir, "data")); err != nil {
+			return err
+		}
+		p, err := Start(ctx, c.program, "server", "--config", filepath.Join(dir, "config.yaml"))
+		if err != nil {
+			return err
+		}
+		c.servers, c.Nodes[i].PID = append(c.servers, p), p.PID()
+	}
+	return c.servers[0].Await(ctx, func() bool {
+		return slices.ContainsFunc(c.Nodes, func(n Node) bool {
+			h, err := c.Health(ctx, n)
+			return err == nil && h.Leader
+		})
+	})
+}
+
+// Command runs the command line against a cluster that StartDev started, as root, with the key shares on standard input.
+func (c *Cluster) Command(ctx context.Context, args ...string) error {
+	cmd := exec.CommandContext(ctx, c.program, args...)
+	for name, value := range c.env {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	cmd.Stdin = strings.NewReader(strings.Join(c.Shares(), "\n"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("lockstep %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
 }
 
 // OpenDev returns the running cluster whose env file is given.
@@ -141,6 +174,9 @@ func parseEnv(text string) map[string]string {
 
 // Close stops the cluster if StartDev started it.
 func (c *Cluster) Close() {
+	for _, p := range c.servers {
+		p.Stop()
+	}
 	if c.dev != nil {
 		c.dev.Stop()
 	}

@@ -39,9 +39,6 @@ func main() {
 	lab.Main("reseal", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
 }
 
-// keysOfAccount is how many keys one account gets.
-const keysOfAccount = 50_000
-
 // run builds, starts, measures and prints. What it started has ended when it returns.
 func run(ctx context.Context, dir string, o options) error {
 	if err := lab.Build(ctx, dir, "cmd/lockstep"); err != nil {
@@ -60,29 +57,10 @@ func run(ctx context.Context, dir string, o options) error {
 		return err
 	}
 	through := c.Others(leader)[0]
-	for left := o.keys; left > 0; left -= keysOfAccount {
-		if err := create(ctx, c, through, min(left, keysOfAccount)); err != nil {
-			return err
-		}
+	if err := c.CreateKeys(ctx, through, o.keys); err != nil {
+		return err
 	}
 	return measure(ctx, o, c, through)
-}
-
-// create makes keys in an account of their own.
-func create(ctx context.Context, c *lab.Cluster, through lab.Node, keys int) error {
-	who, err := c.CreateAccount(ctx)
-	if err != nil {
-		return err
-	}
-	_, request, err := lab.NewRequest(through.URL+"/v1/keys", `{"description":"bench"}`, who.Header())
-	if err != nil {
-		return err
-	}
-	r, err := lab.Load{Address: through.Address(), Request: request, Status: http.StatusCreated, Connections: 64, Limit: keys}.Run()
-	if err == nil && r.Failed > 0 {
-		err = fmt.Errorf("%d of %d keys were not made: %s", r.Failed, keys, r.FirstError)
-	}
-	return err
 }
 
 // left returns how many records are still to be sealed anew.

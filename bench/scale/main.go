@@ -16,7 +16,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -80,7 +79,7 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 		return err
 	}
 	start := time.Now()
-	if err := createKeys(ctx, c, n.at, keys); err != nil {
+	if err := c.CreateKeys(ctx, c.Nodes[n.at], keys); err != nil {
 		return err
 	}
 	fmt.Printf("\n%d keys, created in %.1f s\n", keys, time.Since(start).Seconds())
@@ -99,31 +98,3 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 }
 
 func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }
-
-// keysAnAccount stays under the limit of keys in one account.
-const keysAnAccount = 50_000
-
-// createKeys makes keys through node i. They carry no idempotency key, so that the transactions are
-// remembered for two minutes only.
-func createKeys(ctx context.Context, c *lab.Cluster, i, keys int) error {
-	for keys > 0 {
-		account, err := c.CreateAccount(ctx)
-		if err != nil {
-			return err
-		}
-		l := lab.Load{Status: http.StatusCreated, Connections: 64, Limit: min(keys, keysAnAccount)}
-		l.Address, l.Request, err = lab.NewRequest(c.Nodes[i].URL+"/v1/keys", `{"description":"bench"}`, account.Header())
-		if err != nil {
-			return err
-		}
-		r, err := l.Run()
-		if err != nil {
-			return err
-		}
-		if r.Failed > 0 {
-			return fmt.Errorf("%d creations failed: %s", r.Failed, r.FirstError)
-		}
-		keys -= l.Limit
-	}
-	return nil
-}

@@ -1,0 +1,105 @@
+// Command restore measures the loss of every disk. It makes keys in a cluster of 'lockstep dev', saves a backup, starts the nodes again with
+// empty data directories, and restores with the commands of the manual. It ends when every node has decrypted a ciphertext from before.
+//
+//	go run ./bench/restore
+//	go run ./bench/restore -keys 1000000
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/bench/lab"
+)
+
+func main() {
+	keys := flag.Int("keys", 100_000, "keys in the backup")
+	basePort := flag.Int("base-port", 28900, "API port of the cluster's first node")
+	flag.Parse()
+	lab.Main("restore", "", func(ctx context.Context, dir string) error { return run(ctx, dir, *keys, *basePort) })
+}
+
+// run builds, starts, measures and prints. What it started has ended when it returns.
+func run(ctx context.Context, dir string, keys, basePort int) error {
+	if err := lab.Build(ctx, dir, "cmd/lockstep"); err != nil {
+		return err
+	}
+	c, err := lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: basePort})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	fmt.Printf("%s, %d keys\n", lab.Environment(), keys)
+	file := filepath.Join(dir, "lockstep.backup")
+	var ciphertext string
+	operator := func(args ...string) func() error {
+		return func() error { return c.Command(ctx, append([]string{"operator"}, args...)...) }
+	}
+	for _, step := range []struct {
+		name string
+		do   func() error
+	}{
+		{"create the keys", func() error { return c.CreateKeys(ctx, c.Nodes[0], keys-1) }},
+		{"encrypt with the last", func() (err error) { ciphertext, err = encrypt(ctx, c); return err }},
+		{"snapshot save", operator("snapshot", "save", file)},
+		{"snapshot verify", operator("snapshot", "verify", file)},
+		{"start empty nodes", func() error { return c.LoseDisks(ctx) }},
+		{"snapshot restore", operator("snapshot", "restore", file)},
+		{"unseal --cluster", operator("unseal", "--cluster")},
+		{"every node decrypts", func() error { return decrypt(ctx, c, ciphertext) }},
+	} {
+		start := time.Now()
+		if err := step.do(); err != nil {
+			return fmt.Errorf("%s: %w", step.name, err)
+		}
+		fmt.Printf("  %-22s %7.1f s, then %5d MB in the largest node\n", step.name, time.Since(start).Seconds(), largest(c)/1e6)
+	}
+	info, err := os.Stat(file)
+	if err == nil {
+		fmt.Printf("  the backup has %d MB\n", info.Size()/1e6)
+	}
+	return err
+}
+
+// largest returns the resident, anonymous memory of the node that has most.
+func largest(c *lab.Cluster) (bytes int64) {
+	for _, n := range c.Nodes {
+		if m, err := lab.MemoryOf(n.PID); err == nil {
+			bytes = max(bytes, m.Anonymous)
+		}
+	}
+	return bytes
+}
+
+const plaintext = "YmVmb3Jl"
+
+func encrypt(ctx context.Context, c *lab.Cluster) (string, error) {
+	key, err := c.CreateKey(ctx, c.Nodes[0])
+	if err != nil {
+		return "", err
+	}
+	var answer struct{ Ciphertext string }
+	err = c.Call(ctx, http.MethodPost, c.Nodes[0].URL+"/v1/keys/"+key+"/encrypt", `{"plaintext":"`+plaintext+`"}`, &answer)
+	return answer.Ciphertext, err
+}
+
+func decrypt(ctx context.Context, c *lab.Cluster, ciphertext string) error {
+	if err := c.AwaitReady(ctx); err != nil {
+		return err
+	}
+	for _, n := range c.Nodes {
+		var answer struct{ Plaintext string }
+		if err := c.Call(ctx, http.MethodPost, n.URL+"/v1/decrypt", `{"ciphertext":"`+ciphertext+`"}`, &answer); err != nil {
+			return err
+		}
+		if answer.Plaintext != plaintext {
+			return fmt.Errorf("%s decrypts to %q", n.URL, answer.Plaintext)
+		}
+	}
+	return nil
+}
