@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -64,9 +65,10 @@ type node struct {
 
 	stopping atomic.Bool // the API is served for those who have not seen it yet
 
-	opening sync.Mutex // held while a barrier is being put to use or taken away
-	sealed  atomic.Pointer[sealRecord]
-	sealing sealings
+	opening    sync.Mutex  // held while a barrier is being put to use or taken away
+	decrypting atomic.Bool // the records, which takes a while when there are millions
+	sealed     atomic.Pointer[sealRecord]
+	sealing    sealings
 }
 
 // sealRecord is the decoded seal configuration of one revision.
@@ -136,8 +138,10 @@ func (n *node) SealStatus() sys.SealStatus {
 }
 
 func (n *node) status(c seal.Config, p seal.Progress) sys.SealStatus {
+	decrypting := n.decrypting.Load() // read first: it ends after the node is unsealed
 	s := sys.SealStatus{Initialized: true, Sealed: n.catalog.Sealed(), Threshold: int(c.Threshold), Shares: int(c.Shares),
 		Progress: p.Progress, AttemptLabel: p.AttemptLabel}
+	s.Opening = s.Sealed && decrypting
 	if !p.ExpiresAt.IsZero() {
 		at := p.ExpiresAt.UTC().Truncate(time.Second)
 		s.ExpiresAt = &at
@@ -171,12 +175,15 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	if revision == 0 {
 		return nil, n.errNoSealConfig()
 	}
-	p, err := n.submit(ctx, c, share, attempt, 0)
+	p, open, err := n.submit(ctx, c, share, attempt, 0)
 	if cluster && (err == nil || kms.CodeOf(err) == kms.CodeShareDuplicate) {
 		// A share that this node has already may still be missing elsewhere.
 		if relayErr := n.relay.Add(c, share); relayErr != nil && err == nil {
 			err = relayErr
 		}
+	}
+	if open != nil { // after the relay has the share, so that all nodes decrypt at the same time
+		err = cmp.Or(open(), err)
 	}
 	if err != nil {
 		return nil, err
@@ -188,25 +195,24 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 }
 
 // submit gives this node one share, which was given to the cluster that long ago; on a node that is
-// unsealed the share is checked and changes nothing.
-func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string, age time.Duration) (seal.Progress, error) {
+// unsealed the share is checked and changes nothing. With the last share it returns open, which the caller must call.
+func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string, age time.Duration) (p seal.Progress, open func() error, err error) {
 	if !n.catalog.Sealed() {
-		return seal.Progress{Threshold: int(c.Threshold), Shares: int(c.Shares)}, c.CheckShare(share)
+		return seal.Progress{Threshold: int(c.Threshold), Shares: int(c.Shares)}, nil, c.CheckShare(share)
 	}
-	var p seal.Progress
 	var barrier *seal.Barrier
 	seals, err := n.sealing.since(age, func() (err error) {
 		p, barrier, err = n.unsealer.Submit(c, share, attempt)
 		return err
 	})
 	if err != nil {
-		return p, err
+		return p, nil, err
 	}
 	n.log.InfoContext(ctx, "a share was accepted", "progress", p.Progress, "threshold", int(c.Threshold), "attempt", p.AttemptLabel)
 	if barrier == nil {
-		return p, nil
+		return p, nil, nil
 	}
-	return p, n.open(ctx, c, barrier, seals)
+	return p, func() error { return n.open(ctx, c, barrier, seals) }, nil
 }
 
 // sealings is when this node was last sealed on purpose, so that shares given before then do not unseal
@@ -264,7 +270,10 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 		b.Wipe()
 		return err
 	}
-	if err := n.catalog.Unseal(ctx, b); err != nil { // which has wiped b
+	n.decrypting.Store(true)
+	defer n.decrypting.Store(false)
+	n.log.InfoContext(ctx, "decrypting the records")
+	if err := n.catalog.Unseal(context.WithoutCancel(ctx), b); err != nil { // which has wiped b
 		return kms.AsError(err)
 	}
 	n.log.InfoContext(ctx, "the node is unsealed")

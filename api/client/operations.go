@@ -108,9 +108,39 @@ func (c *Client) Init(ctx context.Context, r InitRequest) (*InitAnswer, error) {
 	return do[InitAnswer](ctx, c, wire.SystemRoute(wire.Init), &r, nil)
 }
 
-// Unseal submits one share to the first address's node.
+// Unseal submits one share to the first address's node. After the last share a node with very many keys needs longer than Config.Timeout
+// to decrypt them; Unseal then waits for as long as the node says that it is doing so.
 func (c *Client) Unseal(ctx context.Context, r UnsealRequest) (*UnsealAnswer, error) {
-	return do[UnsealAnswer](ctx, c, wire.SystemRoute(wire.Unseal), &r, nil)
+	rt, o, answer := wire.SystemRoute(wire.Unseal), collect(nil), new(UnsealAnswer)
+	send, err := c.prepare(rt, &r, o)
+	if err != nil {
+		return nil, err
+	}
+	err = c.overNodes(ctx, targetOf(rt, &r), o, func(limited context.Context, n *node) error {
+		err := c.attempt(limited, n, send, o, answer)
+		if err != nil && limited.Err() != nil && c.opens(ctx, n, &answer.SealStatus) {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return answer, nil
+}
+
+// opens waits while a node decrypts its records. It reports whether the node was doing so, and is unsealed now.
+func (c *Client) opens(ctx context.Context, n *node, status *SealStatus) bool {
+	o := collect(nil)
+	send, err := c.prepare(wire.SystemRoute(wire.SealStatusOf), nil, o)
+	for opening := false; err == nil; opening = true {
+		*status = SealStatus{}
+		err = c.limited(ctx, o, n, func(ctx context.Context, n *node) error { return c.attempt(ctx, n, send, o, status) })
+		if err == nil && (!status.Opening || !pause(ctx, nil)) {
+			return opening && !status.Sealed
+		}
+	}
+	return false
 }
 
 // CreateRootAccessKey makes a new access key for the root of the operator account, with a threshold of the key shares. All earlier

@@ -271,6 +271,7 @@ var members = map[string]member{
 	"how":               {"What happens to it.", nil},
 	"anchors":           {"The heads.", nil},
 	"index":             {"The position.", nil},
+	"opening":           {"The node needs no more key shares, and is decrypting its records. It is sealed until that is done.", nil},
 	"attempt_label":     {"Names the attempt for people.", nil},
 	"limit":             {"The most entries of a page.", nil},
 	"marker":            {"The next_marker of the page before.", nil},

@@ -263,6 +263,8 @@ func (d *Door) caller(w http.ResponseWriter, q *http.Request) Caller {
 func (d *Door) unseal(w http.ResponseWriter, q *http.Request) {
 	var in wire.UnsealRequest
 	d.withBody(w, q, wire.Unseal, &in, func() (any, error) {
+		door.Extend(w, door.Longest) // the last share is answered once every record is decrypted
+		defer door.Extend(w, 0)      // but a stranger has no longer to read the answer
 		return d.node.Unseal(door.Context(w, q), d.caller(w, q), string(in.Share), in.Cluster, in.AttemptID)
 	})
 }

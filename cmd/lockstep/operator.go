@@ -53,7 +53,10 @@ identity the command then names the nodes that are still sealed after a few seco
 				return err
 			}
 			var result unsealResult
-			if result.UnsealAnswer, err = submit(cmd.Context(), c, r, shares); err != nil {
+			done := a.whenSlow("Waiting for the node. After the last share it decrypts every record.")
+			result.UnsealAnswer, err = submit(cmd.Context(), c, r, shares)
+			done()
+			if err != nil {
 				return err
 			}
 			if r.Cluster && !result.Sealed && a.HasIdentity() {
@@ -74,6 +77,20 @@ identity the command then names the nodes that are still sealed after a few seco
 	f.BoolVar(&r.Cluster, "cluster", false, "relay to every sealed node")
 	f.StringVar(&r.AttemptID, "attempt", "", "the attempt that the share is for; refused when another one runs")
 	return cli.Calls(cmd, "Unseal")
+}
+
+// whenSlow tells people at a terminal what they are waiting for, unless done is called within a few seconds.
+func (a commands) whenSlow(text string) (done func()) {
+	if _, ok := a.terminal(); !ok {
+		return func() {}
+	}
+	told := make(chan struct{})
+	timer := time.AfterFunc(3*time.Second, func() { fmt.Fprintln(a.Err, text); close(told) })
+	return func() {
+		if !timer.Stop() {
+			<-told
+		}
+	}
 }
 
 // unsealResult is what unseal shows.
@@ -174,6 +191,8 @@ func sealRows(w io.Writer, s client.SealStatus) {
 		cli.Row(w, "STATE", "not initialized")
 	case !s.Sealed:
 		cli.Row(w, "STATE", "unsealed")
+	case s.Opening:
+		cli.Pairs(w, "STATE", "sealed", "PROGRESS", "enough shares; decrypting the records")
 	default:
 		cli.Pairs(w, "STATE", "sealed", "PROGRESS", fmt.Sprintf("%d of %d shares (of %d)", s.Progress, s.Threshold, s.Shares))
 		if s.AttemptLabel != "" {

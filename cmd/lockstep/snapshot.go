@@ -232,7 +232,9 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File,
 		return nil, err
 	}
 	for {
+		done := a.whenSlow("The cluster is verifying every record of the backup.")
 		answer, err := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
+		done()
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
@@ -249,7 +251,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File,
 			continue
 		}
 		r.Drill = true // which forgets what was staged
-		_, dropped := c.RestoreSnapshot(ctx, r)
+		_, dropped := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
 		if err == nil {
 			err = fmt.Errorf("nothing was changed: what was taken away since the backup would come back (%s); --yes agrees to that", strings.Join(back, ", "))
 		}

@@ -1,0 +1,63 @@
+package integration
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server"
+)
+
+// stallsAt is a log that holds up the writer of one message until a context ends.
+type stallsAt struct {
+	message string
+	until   context.Context
+}
+
+func (s stallsAt) Enabled(context.Context, slog.Level) bool { return true }
+func (s stallsAt) WithAttrs([]slog.Attr) slog.Handler       { return s }
+func (s stallsAt) WithGroup(string) slog.Handler            { return s }
+
+func (s stallsAt) Handle(_ context.Context, line slog.Record) error {
+	if line.Message == s.message {
+		<-s.until.Done()
+	}
+	return nil
+}
+
+// A million keys take a while to decrypt. The nodes do it at the same time, and say so.
+func TestNodesOpenTogether(t *testing.T) {
+	t.Parallel()
+	decrypting, finish := context.WithCancel(t.Context())
+	defer finish()
+	c := cluster.Start(t, cluster.Options{Sealed: true, Seams: func(_ int, s *server.Seams) {
+		s.Logger = slog.New(stallsAt{"decrypting the records", decrypting})
+	}})
+	given := make(chan struct{})
+	go func() {
+		defer close(given)
+		for i, tick := 0, time.Tick(50*time.Millisecond); decrypting.Err() == nil; i++ {
+			// A refused share comes round again.
+			_, _ = c.Nodes[0].Client().Unseal(t.Context(), client.UnsealRequest{Share: kms.SensitiveString(c.Shares[i%3]), Cluster: true})
+			<-tick
+		}
+	}()
+	for _, n := range c.Nodes {
+		c.Eventually(time.Minute, n.Name+" to decrypt its records", func(ctx context.Context) error {
+			s, err := n.Client().SealStatus(ctx)
+			if err == nil && !s.Opening {
+				err = notYet("%+v", s)
+			}
+			return err
+		})
+	}
+	finish()
+	<-given
+	for _, n := range c.Nodes {
+		n.WaitServing()
+	}
+}
