@@ -22,7 +22,12 @@ func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulato
 	add = func(i int) {
 		t.Helper()
 		command, _, _ := strings.Cut(lines[i], "https://")
-		r.done(command+r.c.Nodes[i].APIAddr, r.c.Shares)
+		r.c.Eventually(time.Minute, "the key to be added", func(context.Context) error {
+			if said, err := r.run(command+r.c.Nodes[i].APIAddr, r.c.Shares); err != nil {
+				return notYet("%s", said)
+			}
+			return nil
+		})
 		unsealState(r.c, r.c.Nodes[i], kms.AutoUnsealReady)
 	}
 	for i := range tpms {
@@ -63,11 +68,6 @@ func TestUnsealByPeers(t *testing.T) {
 	t.Parallel()
 	r, tpms, _ := withTPMs(t, "peer:")
 	nodes := r.c.Nodes
-	restart := func(i int) {
-		nodes[i].Kill()
-		tpms[i].PowerCycle()
-		nodes[i].Start()
-	}
 	stays := func(n *cluster.Node, why string) {
 		t.Helper()
 		r.c.Eventually(time.Minute, n.Name+" to log that "+why, func(context.Context) error {
@@ -83,7 +83,10 @@ func TestUnsealByPeers(t *testing.T) {
 
 	// A rolling restart needs nobody. The last node is unsealed by one that was itself restarted.
 	for i, n := range nodes {
-		restart(i)
+		n.Kill()
+		tpms[i].PowerCycle()
+		n.Start()
+		unsealState(r.c, n, kms.AutoUnsealReady)
 		n.WaitServing()
 	}
 	r.decrypts()
@@ -100,7 +103,8 @@ func TestUnsealByPeers(t *testing.T) {
 	}
 
 	r.done("lockstep operator seal --addr "+nodes[0].APIAddr, nil)
-	restart(0)
+	check(t, nodes[0].Stop())
+	nodes[0].Start()
 	unsealState(r.c, nodes[0], kms.AutoUnsealShares)
 
 	// All disks, TPMs and certificates together open nothing.

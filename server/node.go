@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms/service"
+	"github.com/lockstep-kms/lockstep/server/peerunseal"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -57,7 +58,8 @@ type node struct {
 	gossip     *transport.Gossip
 	metrics    *metrics.Metrics
 	disks      *disk.Disks
-	unattended *autounseal.Unsealer  // nil when the node has no provider
+	unattended *autounseal.Unsealer // nil when the node has no provider
+	sponsor    *peerunseal.Sponsor
 	gates      map[string]*door.Gate // by the name of their queue in the metrics; immutable once the API is open
 	apiTLS     atomic.Pointer[tls.Config]
 
@@ -194,10 +196,10 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 	return &sys.UnsealAnswer{SealStatus: n.status(c, p), AttemptID: p.AttemptID}, nil
 }
 
-// submit gives this node one share, which was given to the cluster that long ago; on a node that is
-// unsealed the share is checked and changes nothing. With the last share it returns open, which the caller must call.
+// submit gives this node one share, which was given to the cluster that long ago; on a node that has
+// enough the share is checked and changes nothing. With the last share it returns open, which the caller must call.
 func (n *node) submit(ctx context.Context, c seal.Config, share, attempt string, age time.Duration) (p seal.Progress, open func() error, err error) {
-	if !n.catalog.Sealed() {
+	if n.decrypting.Load() || !n.catalog.Sealed() {
 		return seal.Progress{Threshold: int(c.Threshold), Shares: int(c.Shares)}, nil, c.CheckShare(share)
 	}
 	var barrier *seal.Barrier
@@ -221,6 +223,7 @@ type sealings struct {
 	mu    sync.Mutex
 	count int       // guarded by mu
 	last  time.Time // guarded by mu; with a monotonic reading
+	abort func()    // guarded by mu: ends the context of the latest opening
 }
 
 // since runs f, beside no sealing, and returns how often this node was sealed; it refuses when the
@@ -239,7 +242,18 @@ func (s *sealings) add(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.count, s.last = s.count+1, time.Now()
+	if s.abort != nil {
+		s.abort()
+	}
 	f()
+}
+
+// untilNext returns a context that ends when the node is sealed the next time, and not with ctx.
+func (s *sealings) untilNext(ctx context.Context) context.Context {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ctx, s.abort = context.WithCancel(context.WithoutCancel(ctx))
+	return ctx
 }
 
 // same reports whether the node was not sealed since it had been that often.
@@ -262,6 +276,7 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 		b.Wipe()
 		return nil
 	}
+	wanted := n.sealing.untilNext(ctx) // also by a caller who stopped waiting
 	err := n.activate(ctx, c, b)
 	if err == nil && !n.sealing.same(seals) {
 		err = errSealedSince()
@@ -273,7 +288,11 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 	n.decrypting.Store(true)
 	defer n.decrypting.Store(false)
 	n.log.InfoContext(ctx, "decrypting the records")
-	if err := n.catalog.Unseal(context.WithoutCancel(ctx), b); err != nil { // which has wiped b
+	n.sponsor.LookAround(wanted, b, c.Wrappers)  // once this node serves, the next one may be restarted
+	switch err := n.catalog.Unseal(wanted, b); { // which wipes b when it fails
+	case wanted.Err() != nil:
+		return errSealedSince()
+	case err != nil:
 		return kms.AsError(err)
 	}
 	n.log.InfoContext(ctx, "the node is unsealed")

@@ -99,11 +99,8 @@ func (n *node) handlePeers() {
 // submitRelayed gives this node one share that another node relays. A share that changed something
 // leaves a record; those that are relayed again and again do not.
 func (n *node) submitRelayed(ctx context.Context, p transport.Peer, c seal.Config, share []byte, age time.Duration) error {
-	if n.decrypting.Load() {
-		return nil // it would begin a second attempt; should this one fail, the relay brings the share again
-	}
 	rec := n.calledBy(ctx, p, eventUnseal, audit.Bool("cluster", true))
-	sealed := n.catalog.Sealed()
+	sealed := !n.decrypting.Load() && n.catalog.Sealed()
 	progress, open, err := n.submit(ctx, c, string(share), "", age)
 	if open != nil {
 		err = open()

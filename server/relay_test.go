@@ -122,3 +122,16 @@ func TestActivateAsksForTheKeysOfTheCluster(t *testing.T) {
 		t.Errorf("other keys under the set's name: %v", err)
 	}
 }
+
+// A node goes on opening when its caller leaves, and stops when it is sealed.
+func TestSealingEndsAnOpening(t *testing.T) {
+	var s sealings
+	caller, leave := context.WithCancel(t.Context())
+	wanted := s.untilNext(caller)
+	if leave(); wanted.Err() != nil {
+		t.Error("it ended with its caller")
+	}
+	if s.add(func() {}); wanted.Err() == nil {
+		t.Error("it goes on")
+	}
+}

@@ -146,6 +146,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	n.service = svc
 	n.Keeper = &snapshots.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: replicaOf{n.replica}.Propose, LogNow: n.replica.LogNow, ClusterID: n.dir.ClusterID, Reach: n.replica.Reach,
 		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("service")}
+	s.openSponsor(cfg)
 	n.handlePeers() // whose calls are audited, and answered by the service
 	n.replica.Schedule("keys that are due", svc.RunDue)
 	n.replica.Schedule("sealing records anew", svc.Reseal)
@@ -155,7 +156,6 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	}
 	s.openUsage()
 	s.openAnchors()
-	s.openSponsor(cfg)
 	s.openAutoUnseal(cfg, unsealing)
 	if err := s.openAPI(cfg, seams, svc); err != nil {
 		return s, err

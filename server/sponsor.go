@@ -25,7 +25,8 @@ func (s *Server) openSponsor(cfg Config) {
 		configured[p.Name] = p.Addr
 	}
 	n := s.node
-	s.background("unsealing of peers", peerunseal.NewSponsor(amongPeers{n.replica, n}, n.transport, configured).Run)
+	n.sponsor = peerunseal.NewSponsor(amongPeers{n.replica, n}, n.transport, configured)
+	s.background("unsealing of peers", n.sponsor.Run)
 }
 
 // applicant returns the provider by which the other members unseal this node.

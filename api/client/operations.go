@@ -133,11 +133,18 @@ func (c *Client) Unseal(ctx context.Context, r UnsealRequest) (*UnsealAnswer, er
 func (c *Client) opens(ctx context.Context, n *node, status *SealStatus) bool {
 	o := collect(nil)
 	send, err := c.prepare(wire.SystemRoute(wire.SealStatusOf), nil, o)
-	for opening := false; err == nil; opening = true {
+	if err != nil {
+		return false
+	}
+	for opening, silent := false, 0; pause(ctx, nil); {
 		*status = SealStatus{}
-		err = c.limited(ctx, o, n, func(ctx context.Context, n *node) error { return c.attempt(ctx, n, send, o, status) })
-		if err == nil && (!status.Opening || !pause(ctx, nil)) {
-			return opening && !status.Sealed
+		switch err := c.limited(ctx, o, n, func(ctx context.Context, n *node) error { return c.attempt(ctx, n, send, o, status) }); {
+		case err == nil && status.Opening:
+			opening, silent = true, 0
+		case err != nil && opening && silent < 3: // the node is very busy
+			silent++
+		default:
+			return err == nil && opening && !status.Sealed
 		}
 	}
 	return false

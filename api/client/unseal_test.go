@@ -3,10 +3,9 @@ package client_test
 import (
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"sync/atomic"
+	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 )
@@ -16,32 +15,35 @@ func TestUnsealWaitsForANodeThatOpens(t *testing.T) {
 	t.Parallel()
 	const opening, sealed, unsealed = `{"sealed":true,"opening":true}`, `{"sealed":true}`, `{"sealed":false}`
 	for name, row := range map[string]struct {
-		says []string
+		says []string // "": nothing
 		ok   bool
 	}{
-		"it opens":                {[]string{opening, opening, unsealed}, true},
+		"it opens":                {[]string{opening, "", opening, unsealed}, true},
+		"it freezes":              {[]string{opening, "", "", "", ""}, false},
 		"opening fails":           {[]string{opening, sealed}, false},
 		"the share did not count": {[]string{unsealed}, false},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var asked atomic.Int32
-			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-				if q.Method == http.MethodGet {
-					io.WriteString(w, row.says[asked.Add(1)-1])
-					return
-				}
-				io.Copy(io.Discard, q.Body)
-				<-q.Context().Done()
-			}))
-			defer node.Close()
-			c, err := client.New(client.Config{Addrs: []string{node.URL}, Timeout: 2 * time.Second})
+		synctest.Test(t, func(t *testing.T) {
+			node := scripted(append([]string{""}, row.says...))
+			c, err := client.New(client.Config{Addrs: []string{"http://127.0.0.1:1"}, HTTP: &http.Client{Transport: &node}})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if answer, err := c.Unseal(t.Context(), client.UnsealRequest{Share: "s"}); (err == nil) != row.ok || row.ok && answer.Sealed {
-				t.Errorf("%+v, %v", answer, err)
+			if answer, err := c.Unseal(t.Context(), client.UnsealRequest{Share: "s"}); (err == nil) != row.ok || row.ok && answer.Sealed || len(node) > 0 {
+				t.Errorf("%s: %+v, %v; not asked for: %q", name, answer, err, node)
 			}
 		})
 	}
+}
+
+// scripted answers each request with its next body.
+type scripted []string
+
+func (s *scripted) RoundTrip(q *http.Request) (*http.Response, error) {
+	body := (*s)[0]
+	if *s = (*s)[1:]; body == "" {
+		<-q.Context().Done()
+		return nil, q.Context().Err()
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
 }

@@ -50,7 +50,7 @@ Exit status 1 when something needs doing.`,
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to look at")
 	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to look at")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
-	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents", "RekeyStatus"))
+	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents", "RekeyStatus", "GetAutoUnseal"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, config, token string) (*statuscmd.Diagnosis, error) {

@@ -65,6 +65,11 @@ func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 		return err
 	}
 	s.view.Store(builder.publish(batch.View))
+	if err := ctx.Err(); err != nil { // loading takes a while, and the caller may have been told to seal meanwhile
+		feed.Close()
+		s.wipe()
+		return err
+	}
 	c.session.Store(s)
 	c.wake(nil)
 	following, cancel := context.WithCancel(context.Background())

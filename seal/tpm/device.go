@@ -174,7 +174,13 @@ func open(path string) (io.ReadWriteCloser, error) {
 	case err != nil:
 		return nil, err
 	case info.Mode()&fs.ModeCharDevice != 0:
-		return os.OpenFile(path, os.O_RDWR, 0)
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		if err != nil {
+			return nil, err
+		}
+		// In blocking mode, which Fd sets, Linux runs a command inside its write. Otherwise the library polls, and fails at any signal.
+		f.Fd()
+		return f, nil
 	case info.Mode()&fs.ModeSocket == 0:
 		return nil, errors.New("the path is neither a TPM device nor a socket")
 	}

@@ -121,7 +121,7 @@ func (w *world) start(name string) *process {
 // pass lets time go by, after which the sponsor looks around.
 func (w *world) pass(d time.Duration) {
 	w.now += d
-	w.sponsor.lookAround(w.tb.Context())
+	w.sponsor.LookAround(w.tb.Context(), w.a.barrier, w.wrappers)
 }
 
 // byShares returns the barrier of a node that was unsealed without a peer.

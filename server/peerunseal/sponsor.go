@@ -2,6 +2,7 @@ package peerunseal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdh"
 	"crypto/rand"
@@ -72,16 +73,14 @@ func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 // Run keeps an eye on the members that have a grant, until ctx ends.
 func (s *Sponsor) Run(ctx context.Context) {
 	for transport.Pause(ctx, lookEvery) {
-		s.lookAround(ctx)
+		if barrier, wrappers := s.node.Keys(); barrier != nil {
+			s.LookAround(ctx, barrier, wrappers)
+		}
 	}
 }
 
-// lookAround notes which of the members that have a grant are unsealed now.
-func (s *Sponsor) lookAround(ctx context.Context) {
-	barrier, wrappers := s.node.Keys()
-	if barrier == nil {
-		return
-	}
+// LookAround notes which of the members that have a grant are unsealed now.
+func (s *Sponsor) LookAround(ctx context.Context, barrier *seal.Barrier, wrappers []seal.Wrapper) {
 	var looks sync.WaitGroup
 	for _, w := range wrappers {
 		if name, ok := strings.CutPrefix(w.Name, provider.SchemePeer); ok && name != s.node.Hello().Name {
@@ -240,7 +239,7 @@ func (s *Sponsor) release(ctx context.Context, barrier *seal.Barrier, now sighti
 	}
 	s.mu.Lock() // across the record, so that two applications of one boot do not both pass
 	defer s.mu.Unlock()
-	if err := s.judge(now.peer, now.boot); err != nil {
+	if err := cmp.Or(ctx.Err(), s.judge(now.peer, now.boot)); err != nil { // an applicant that has given up keeps its turn
 		return err
 	}
 	if err := s.node.Record(ctx, now.peer, nil); err != nil {

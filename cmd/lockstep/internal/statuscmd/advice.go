@@ -47,6 +47,7 @@ var Advice = map[string]string{
 
 	"unseal_fails": "key shares unseal it at any time; look at the node's log, and at the provider that its configuration names (auto_unseal)",
 	"unseal_cycle": "have something else unseal one of the two clusters (auto_unseal), or keep the key shares at hand for a power cut",
+	"unseal_left":  "'lockstep operator auto-unseal remove NAME'; docs/operations/auto-unseal.md says what the key still opens then",
 	"unseal_key":   "with a threshold of the key shares, at that node: 'lockstep operator auto-unseal add'",
 
 	"not_initialized": "make the cluster's keys: 'lockstep operator init'",
@@ -95,6 +96,9 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		d.Hidden = append(d.Hidden, "votes, and how many nodes may fail: "+cli.OneLine(err))
 	} else {
 		d.Bearing = r.judgeMembers(answer.Members)
+		if added, err := to.GetAutoUnseal(ctx); err == nil {
+			r.judgeUnsealKeys(added.Keys, answer.Members)
+		}
 		if hidden := r.judgeTrails(ctx, to, answer.Members); hidden != "" {
 			d.Hidden = append(d.Hidden, hidden)
 		}

@@ -2,6 +2,8 @@ package statuscmd
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -16,6 +18,19 @@ func (r *report) judgeUnseal(h *client.Health) {
 		r.warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)
 	case kms.AutoUnsealMissing:
 		r.warn("unseal_key", "%s cannot unseal by itself: the cluster has no key of its provider", h.Name)
+	}
+}
+
+// judgeUnsealKeys warns of keys that were left behind: by a node that was removed, or by a move to peer unseal.
+func (r *report) judgeUnsealKeys(keys []kms.AutoUnsealKey, members []kms.Member) {
+	for _, k := range keys {
+		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
+		case scheme != "tpm" && scheme != "peer":
+		case !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == node }):
+			r.warn("unseal_left", "the auto-unseal key %s belongs to a node that is no member", k.Name)
+		case scheme == "tpm" && slices.ContainsFunc(keys, func(o kms.AutoUnsealKey) bool { return o.Name == "peer:"+node }):
+			r.warn("unseal_left", "%s has peer unseal, but the key %s opens its disk without a peer", node, k.Name)
+		}
 	}
 }
 
