@@ -8,9 +8,11 @@ package text
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -51,42 +53,81 @@ func Decode(raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// PEM is Decode of blocks as RFC 7468 has them: each line begins at its beginning, and each block on a line of its own. Readers of
-// PEM skip a block that does not.
+var (
+	begin, end = []byte("-----BEGIN "), []byte("-----END ")
+
+	// glued is where a file without a final newline was joined to the next one.
+	glued = regexp.MustCompile("-----[" + blanks + "]*-----BEGIN ")
+)
+
+// blanks are what editors and web pages leave around a line.
+const blanks = " \t\u00a0\uFEFF"
+
+// PEM is Decode for PEM blocks. It lays them out as RFC 7468 has them, with nothing around a line and each block on lines of its own,
+// because encoding/pem skips any other block without a word. It leaves damaged blocks in place: what is stored must stay readable.
 func PEM(raw []byte) ([]byte, error) {
 	decoded, err := Decode(raw)
+	if err != nil || !bytes.Contains(decoded, begin) {
+		return decoded, err
+	}
+	decoded = glued.ReplaceAll(decoded, []byte("-----\n-----BEGIN "))
+	decoded = bytes.ReplaceAll(decoded, []byte("\r\n"), []byte("\n"))
+	lines := bytes.Split(bytes.ReplaceAll(decoded, []byte("\r"), []byte("\n")), []byte("\n"))
+	for i, line := range lines {
+		lines[i] = bytes.Trim(line, blanks)
+	}
+	return bytes.Join(lines, []byte("\n")), nil
+}
+
+// WholePEM is PEM for new input. It refuses a damaged block, which would otherwise be missed only on the day when it is needed.
+func WholePEM(raw []byte) ([]byte, error) {
+	blocks, err := PEM(raw)
 	if err != nil {
 		return nil, err
 	}
-	decoded = bytes.ReplaceAll(decoded, []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
-	if !indented(decoded) {
-		return decoded, nil
+	if bytes.IndexByte(raw, 0) >= 0 && bytes.Contains(raw, begin) {
+		return nil, errors.New("begins in UTF-16 and goes on in UTF-8: take each part and save it as UTF-8")
 	}
-	var out bytes.Buffer
-	for line := range bytes.Lines(decoded) {
-		out.Write(bytes.TrimLeft(line, " \t\u00a0"))
-	}
-	return out.Bytes(), nil
-}
-
-func indented(pem []byte) bool {
-	for line := range bytes.Lines(pem) {
-		if trimmed := bytes.TrimLeft(line, " \t\u00a0"); len(trimmed) < len(line) && bytes.HasPrefix(trimmed, []byte("-----BEGIN ")) {
-			return true
+	number, start, at := 1, -1, 0 // start is -1 between blocks
+	for line := range bytes.Lines(blocks) {
+		switch {
+		case bytes.HasPrefix(line, begin):
+			if start >= 0 {
+				return nil, damaged(number, "has no END line")
+			}
+			start = at
+		case bytes.HasPrefix(line, end):
+			if start < 0 {
+				return nil, damaged(number, "has no BEGIN line")
+			}
+			block, _ := pem.Decode(blocks[start : at+len(line)])
+			if block == nil {
+				return nil, damaged(number, "is not base64 between matching BEGIN and END lines")
+			}
+			clear(block.Bytes) // it may be a private key
+			number, start = number+1, -1
 		}
+		at += len(line)
 	}
-	return false
+	if start >= 0 {
+		return nil, damaged(number, "has no END line")
+	}
+	return blocks, nil
 }
 
-// ReadPEM reads a file of PEM blocks.
+func damaged(number int, how string) error {
+	return fmt.Errorf("is damaged: PEM block %d %s; copy it again, or take it out", number, how)
+}
+
+// ReadPEM is PEM of a file. It does not refuse damaged blocks: a node warns of them, and starts.
 func ReadPEM(file string) ([]byte, error) {
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	pem, err := PEM(raw)
+	blocks, err := PEM(raw)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)
 	}
-	return pem, nil
+	return blocks, nil
 }

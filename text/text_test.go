@@ -55,6 +55,11 @@ func TestPEM(t *testing.T) {
 		"UTF-16":               utf16Of(one+two, binary.LittleEndian),
 		"Windows":              []byte(strings.ReplaceAll("\uFEFF"+one+"\n\n"+two, "\n", "\r\n")),
 		"no newline between":   []byte(strings.TrimSpace(one) + two),
+		"a mark, no newline":   []byte(strings.TrimSpace(one) + "\uFEFF" + two),
+		"a blank, no newline":  []byte(strings.TrimSpace(one) + " " + two),
+		"carriage returns":     []byte(strings.ReplaceAll(one, "\n", "\r") + two),
+		"from a web page":      []byte(strings.ReplaceAll(one, "\n", "\u00a0\n") + two),
+		"indented from line 2": []byte(strings.ReplaceAll(strings.TrimSpace(one), "\n", "\n  ") + "\n" + two),
 		"indented, as in YAML": []byte("ca: |\n  " + strings.ReplaceAll(one+two, "\n", "\n  ")),
 		"text before":          []byte("Bag Attributes\n    friendlyName: M\xfcller\n" + one + "subject=CN = two\n" + two),
 	} {
@@ -76,6 +81,28 @@ func TestPEM(t *testing.T) {
 	}
 }
 
+// A damaged block is named, and not skipped in favour of the others.
+func TestDamagedBlocks(t *testing.T) {
+	good := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: bytes.Repeat([]byte("one"), 40)}))
+	for name, c := range map[string]struct{ content, says string }{
+		"whole":                {"subject=one\n" + good + good + "the end\n", ""},
+		"commented out":        {"# " + strings.ReplaceAll(good, "\n", "\n# ") + "\n" + good, ""},
+		"a letter lost":        {strings.Replace(good, "b25l", "b25", 1) + good, "block 1"},
+		"first dash lost":      {good[1:] + good, "block 1"},
+		"last dash lost":       {good + good[:len(good)-2], "block 2"},
+		"cut off":              {good + good[:60], "block 2"},
+		"cut off, and more":    {good[:60] + "\n" + good, "block 1"},
+		"on one line":          {strings.ReplaceAll(good, "\n", " ") + "\n" + good, "block 1"},
+		"a spreadsheet's cell": {good + `"` + good + `"`, "block 2"},
+		"two encodings":        {string(utf16Of(good, binary.LittleEndian)) + good + good, "save it as UTF-8"},
+	} {
+		_, err := WholePEM([]byte(c.content))
+		if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
+			t.Errorf("%s: %v, want %q", name, err, c.says)
+		}
+	}
+}
+
 func FuzzPEM(f *testing.F) {
 	f.Add([]byte("\uFEFFa\n\uFEFF -----BEGIN A----------BEGIN B"))
 	f.Add(utf16Of("-----BEGIN A-----\n", binary.BigEndian))
@@ -83,6 +110,9 @@ func FuzzPEM(f *testing.F) {
 		once, err := PEM(raw)
 		if err != nil {
 			return
+		}
+		if whole, err := WholePEM(raw); err == nil && !bytes.Equal(whole, once) {
+			t.Errorf("the check changed %q into %q", once, whole)
 		}
 		if len(once) > 2*len(raw)+16 {
 			t.Errorf("%d bytes of %d", len(once), len(raw))
