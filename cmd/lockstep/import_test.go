@@ -118,6 +118,8 @@ func TestImportReadsPrivateKeys(t *testing.T) {
 		"PKCS #8":         {block("PRIVATE KEY", ec8), ec8},
 		"SEC 1":           {block("EC PARAMETERS", []byte{6}) + block("EC PRIVATE KEY", sec1), ec8},
 		"PKCS #1":         {block("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key)), rsa8},
+		"secp256k1":       {block("EC PRIVATE KEY", []byte(koblitzSEC1)), []byte(koblitzPKCS8)},
+		"secp256k1, DER":  {koblitzSEC1, []byte(koblitzPKCS8)},
 		"DER":             {string(ec8), ec8},
 		"what is not PEM": {"----BEGIN a key of 32 bytes-----", []byte("----BEGIN a key of 32 bytes-----")},
 	} {
@@ -133,7 +135,17 @@ func TestImportReadsPrivateKeys(t *testing.T) {
 			t.Errorf("%s: %x", name, got)
 		}
 	}
+	spki, _ := x509.MarshalPKIXPublicKey(&ec.PublicKey)
+	certificate, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, &ec.PublicKey, ec)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, tt := range map[string][2]string{
+		"a certificate":   {block("CERTIFICATE", certificate), "holds a certificate"},
+		"the same, DER":   {string(certificate), "holds a certificate"},
+		"public, DER":     {string(spki), "holds a public key"},
+		"a PFX file":      {"\x30\x10\x02\x01\x03\x30\x0b\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01", "openssl pkcs12"},
+		"cut off":         {block("PRIVATE KEY", ec8)[:80], "block 1"},
 		"a public key":    {block("PUBLIC KEY", ec8), "holds a public key"},
 		"encrypted":       {block("ENCRYPTED PRIVATE KEY", ec8), "encrypted private key"},
 		"another curve":   {block("EC PRIVATE KEY", []byte{1}), "openssl pkcs8"},
@@ -254,3 +266,10 @@ func TestPublicKeyFiles(t *testing.T) {
 		t.Errorf("%d %q", code, stderr)
 	}
 }
+
+// A key on secp256k1, a curve that crypto/x509 does not know.
+const (
+	koblitzCurve = "\x06\x05\x2b\x81\x04\x00\x0a"
+	koblitzSEC1  = "\x30\x2e\x02\x01\x01\x04\x20" + "a private key of thirty-two byte" + "\xa0\x07" + koblitzCurve
+	koblitzPKCS8 = "\x30\x47\x02\x01\x00\x30\x10\x06\x07\x2a\x86\x48\xce\x3d\x02\x01" + koblitzCurve + "\x04\x30" + koblitzSEC1
+)

@@ -132,7 +132,8 @@ func TestDeriveSendsNoPrivateKey(t *testing.T) {
 	sec1, _ := x509.MarshalECPrivateKey(key)
 	n := &node{}
 	env := serve(t, n)
-	for name, file := range map[string][]byte{"PEM": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8}), "PKCS #8": pkcs8, "SEC 1": sec1} {
+	block := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})
+	for name, file := range map[string][]byte{"PEM": block, "damaged PEM": block[1:], "PKCS #8": pkcs8, "SEC 1": sec1, "secp256k1": []byte(koblitzSEC1)} {
 		code, _, stderr := lockstep(t, env, string(file), "derive-shared-secret", "k", "--public-key", "-")
 		if code != 1 || !strings.Contains(stderr, "private key, not a public key") || len(n.calls) != 0 {
 			t.Errorf("%s: %d %q, %d calls", name, code, stderr, len(n.calls))

@@ -1,7 +1,8 @@
 package cryptocmd
 
 import (
-	"crypto/x509"
+	"bytes"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -20,7 +21,8 @@ import (
 // key that was given by mistake is not sent.
 func publicKeyDER(file []byte) ([]byte, error) {
 	var block *pem.Block
-	if blocks, err := text.PEM(file); err == nil {
+	blocks, err := text.PEM(file)
+	if err == nil {
 		block, _ = pem.Decode(blocks)
 	}
 	switch {
@@ -29,10 +31,9 @@ func publicKeyDER(file []byte) ([]byte, error) {
 	case block != nil:
 		return block.Bytes, nil
 	}
-	if _, err := x509.ParsePKCS8PrivateKey(file); err == nil {
-		return nil, errors.New("the file holds a private key, not a public key")
-	}
-	if _, err := x509.ParseECPrivateKey(file); err == nil {
+	// In DER a private key of any kind begins with a version, and no public key does.
+	_, err = asn1.Unmarshal(file, &struct{ Version int }{})
+	if err == nil || bytes.Contains(blocks, []byte("PRIVATE KEY")) {
 		return nil, errors.New("the file holds a private key, not a public key")
 	}
 	return file, nil
