@@ -91,6 +91,7 @@ func TestAuditVerify(t *testing.T) {
 		t.Fatalf("%v, %v", files, err)
 	}
 	active := filepath.Join(dir, "audit.jsonl")
+	verify(0, "\uFEFF"+string(text), "--checkpoint", "-", dir) // as PowerShell saves it
 	stdout, _ = verify(0, string(text), "--checkpoint", "-", "-o", "json", active, filepath.Join(dir, "audit-*"), active)
 	var answer struct {
 		Whole bool

@@ -385,3 +385,12 @@ func TestPolicyLint(t *testing.T) {
 		})
 	}
 }
+
+func TestDamagedBundleIsNotSent(t *testing.T) {
+	const good = "-----BEGIN CERTIFICATE-----\nb25l\n-----END CERTIFICATE-----\n"
+	n := &node{}
+	code, _, stderr := lockstep(t, serve(t, n), good[1:]+good, "trust-anchor", "create", "machines", "--map", "role=shop,cn=shop-*", "--ca-file", "-")
+	if code != 1 || !strings.Contains(stderr, "block 1") || len(n.calls) != 0 {
+		t.Errorf("%d %q, %d calls", code, stderr, len(n.calls))
+	}
+}

@@ -51,6 +51,9 @@ func TestFilesAsTheyAreSaved(t *testing.T) {
 		if q := run(saved, "decrypt", "--in").(*kms.DecryptRequest); !slices.Equal(q.CiphertextBlob, blob) {
 			t.Errorf("decrypt of %.20q: %x", saved, q.CiphertextBlob)
 		}
+		if q := run(saved, "verify", "k", "--algorithm", "ECDSA_SHA_256", "--signature").(*kms.VerifyRequest); !slices.Equal(q.Signature, blob) {
+			t.Errorf("verify of %.20q: %x", saved, q.Signature)
+		}
 	}
 
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -41,7 +41,7 @@ deleted, an unclean stop) is a remark. Exit status: 0 whole, 1 a fault was found
 				return err
 			}
 			if checkpoint != "" {
-				text, err := c.Input(checkpoint)
+				text, err := c.Text(checkpoint)
 				if err == nil {
 					o.Checkpoint, err = verify.ParseCheckpoint(text)
 				}

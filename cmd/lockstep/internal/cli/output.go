@@ -204,7 +204,7 @@ func (a *App) Ask(question string) (string, error) {
 
 // Text is Input of what people write, see package text. PEM is the same of PEM blocks.
 func (a *App) Text(file string) ([]byte, error) { return a.decoded(file, text.Decode) }
-func (a *App) PEM(file string) ([]byte, error)  { return a.decoded(file, text.PEM) }
+func (a *App) PEM(file string) ([]byte, error)  { return a.decoded(file, text.WholePEM) }
 
 func (a *App) decoded(file string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	raw, err := a.Input(file)
@@ -259,8 +259,8 @@ func DecodeBase64(b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// DecodeCiphertext decodes a ciphertext in base64, and returns as it is what is bytes.
-func DecodeCiphertext(b []byte) ([]byte, error) {
+// Base64OrBytes returns the ciphertext, signature or MAC that a file holds, in base64 or as bytes.
+func Base64OrBytes(b []byte) ([]byte, error) {
 	out, err := DecodeBase64(b)
 	if err != nil && bytes.ContainsFunc(b, func(r rune) bool { return r == utf8.RuneError || r < ' ' && !unicode.IsSpace(r) }) {
 		return b, nil

@@ -88,7 +88,7 @@ func (a commands) blob(args []string, i int, file, name string) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	return cli.DecodeCiphertext(b)
+	return cli.Base64OrBytes(b)
 }
 
 func (a commands) decrypt() *cobra.Command {

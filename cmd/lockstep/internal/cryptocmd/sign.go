@@ -89,7 +89,7 @@ func (a commands) proof(args []string, file string, o *messageFlags, name string
 	if err != nil || o.raw {
 		return b, err
 	}
-	return cli.DecodeBase64(b)
+	return cli.Base64OrBytes(b)
 }
 
 // printBytes runs what answers bytes: printed in base64, or as they are when raw.
