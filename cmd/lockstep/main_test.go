@@ -162,6 +162,9 @@ func TestExitStatus(t *testing.T) {
 		"unknown command":         {nil, "frobnicate", 2, `no command "frobnicate"`},
 		"no access key":           {map[string]string{"LOCKSTEP_ADDR": refusing(t)}, "key list", 1, "no access key is set: set LOCKSTEP_ACCESS_KEY_ID"},
 		"in a group":              {nil, "init", 2, `did you mean "lockstep operator init"?`},
+		"in two groups":           {nil, "unseal", 2, `"lockstep operator unseal"`},
+		"where to begin":          {nil, "", 2, "'lockstep dev'"},
+		"what a group has":        {nil, "alias", 2, "create, delete, list"},
 		"near miss":               {nil, "keys list", 2, `did you mean "key"?`},
 		"unknown below":           {nil, "key frobnicate", 2, "'lockstep key --help'"},
 		"group alone":             {nil, "operator", 2, "a command is missing"},
@@ -296,6 +299,8 @@ func TestCompletionOffersKeys(t *testing.T) {
 	env := serve(t, &node{})
 	for line, want := range map[string]string{
 		"encrypt ": "alias/app\t" + testKey, "key describe 0b": testKey, "re-encrypt alias/": "alias/app", "alias delete ": "alias/app",
+		"decrypt --key al": "alias/app", "re-encrypt k --from al": "alias/app", "alias list --key 0b": testKey, "audit search --key al": "alias/app",
+		"encrypt second": "second-page", "operator allow --key ": "",
 		"encrypt nothing": "", "user get ": "", "account alias delete ": "",
 	} {
 		code, stdout, _ := lockstep(t, env, "", append([]string{"__complete"}, strings.Split(line, " ")...)...)
@@ -303,6 +308,15 @@ func TestCompletionOffersKeys(t *testing.T) {
 		if code != 0 || !strings.Contains(stdout, want) || want == "" && offered {
 			t.Errorf("%q: %d %q", line, code, stdout)
 		}
+	}
+}
+
+func TestCompletionReadsEveryPageOfAliases(t *testing.T) {
+	env := serve(t, &node{pages: map[*kms.Operation][]any{kms.OpListAliases: {
+		&kms.ListAliasesAnswer{NextMarker: "more"}, &kms.ListAliasesAnswer{Aliases: []kms.AliasEntry{{AliasName: "alias/last"}}},
+	}}})
+	if _, stdout, _ := lockstep(t, env, "", "__complete", "encrypt", "alias/l"); !strings.Contains(stdout, "alias/last") {
+		t.Errorf("offered: %q", stdout)
 	}
 }
 

@@ -37,6 +37,9 @@ func TestReleased(t *testing.T) {
 			if f.Annotations[cobra.BashCompOneRequiredFlag] != nil {
 				required = append(required, "--"+f.Name)
 			}
+			if _, ok := f.Annotations[cli.NamesKey]; ok {
+				return // its words come from a cluster
+			}
 			if words, ok := cmd.GetFlagCompletionFunc(f.Name); ok {
 				list, _ := words(cmd, nil, "")
 				for _, word := range list {

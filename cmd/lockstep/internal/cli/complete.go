@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -16,12 +17,28 @@ const patience = 2 * time.Second
 
 const aliasName = "alias/NAME"
 
+// NamesKey is the annotation of flags that KeyVar defined.
+const NamesKey = "names a key"
+
+// KeyVar defines a flag that names a key, which CompleteKeys has the shell complete.
+func KeyVar(cmd *cobra.Command, p *string, flag, usage string) {
+	cmd.Flags().StringVar(p, flag, "", usage)
+	_ = cmd.Flags().SetAnnotation(flag, NamesKey, nil)
+}
+
 // CompleteKeys has the shell offer the keys and aliases that there are, wherever below cmd an argument is called KEY, and aliases
 // where one that there is has to be named.
 func (a *App) CompleteKeys(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		a.CompleteKeys(child)
 	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if _, ok := f.Annotations[NamesKey]; ok {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+				return a.keys(cmd.Context(), typed, true), cobra.ShellCompDirectiveNoFileComp
+			})
+		}
+	})
 	names := argumentsOf(cmd)
 	if cmd.ValidArgsFunction != nil || !slices.Contains(names, "KEY") && !slices.Contains(names, aliasName) {
 		return
@@ -56,21 +73,35 @@ func (a *App) keys(ctx context.Context, typed string, ids bool) (found []cobra.C
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if aliases, err := c.ListAliases(ctx, &kms.ListAliasesRequest{}); err == nil {
-		for _, one := range aliases.Aliases {
+	for q := (&kms.ListAliasesRequest{Limit: 100}); ; {
+		page, err := c.ListAliases(ctx, q)
+		if err != nil {
+			break
+		}
+		for _, one := range page.Aliases {
 			if strings.HasPrefix(one.AliasName, typed) {
 				found = append(found, cobra.CompletionWithDesc(one.AliasName, one.TargetKeyID))
 			}
 		}
+		if q.Marker = page.NextMarker; q.Marker == "" {
+			break
+		}
 	}
-	if !ids {
+	if !ids || strings.HasPrefix(typed, "al") { // no id begins so
 		return found
 	}
-	if keys, err := c.ListKeys(ctx, &kms.ListRequest{}); err == nil {
-		for _, one := range keys.Keys {
+	for q := (&kms.ListRequest{Limit: 1000}); ; {
+		page, err := c.ListKeys(ctx, q)
+		if err != nil {
+			break
+		}
+		for _, one := range page.Keys {
 			if strings.HasPrefix(one.KeyID, typed) {
 				found = append(found, one.KeyID)
 			}
+		}
+		if q.Marker = page.NextMarker; q.Marker == "" {
+			break
 		}
 	}
 	return found

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -28,16 +30,30 @@ func Group(use, short, long string, children ...*cobra.Command) *cobra.Command {
 		if len(args) > 0 {
 			return fmt.Errorf("there is no command %q%s", args[0], suggestion(cmd, args[0]))
 		}
-		return errors.New("a command is missing")
+		return missingCommand(cmd)
 	}, RunE: func(*cobra.Command, []string) error { return nil }}
 	cmd.AddCommand(children...)
 	return cmd
 }
 
-// suggestion is a command that may have been meant: one of that name in a group, or one here that is called nearly so.
+// missingCommand says where a newcomer begins, or which commands a group has.
+func missingCommand(group *cobra.Command) error {
+	if !group.HasParent() {
+		return errors.New("a command is missing: 'lockstep dev' starts a cluster to try things on, 'lockstep status' shows one that runs")
+	}
+	var names []string
+	for _, one := range group.Commands() {
+		if one.IsAvailableCommand() {
+			names = append(names, one.Name())
+		}
+	}
+	return fmt.Errorf("a command is missing: one of %s", Words(names))
+}
+
+// suggestion names the commands that may have been meant: those of that name in a group, or one here that is called nearly so.
 func suggestion(cmd *cobra.Command, typed string) string {
-	if path := below(cmd, typed); path != "" {
-		return fmt.Sprintf("; did you mean %q?", path)
+	if paths := below(cmd, typed); len(paths) > 0 {
+		return fmt.Sprintf("; did you mean %s?", strings.Join(paths, " or "))
 	}
 	cmd.SuggestionsMinimumDistance = 2
 	if near := cmd.SuggestionsFor(typed); len(near) > 0 {
@@ -46,15 +62,15 @@ func suggestion(cmd *cobra.Command, typed string) string {
 	return ""
 }
 
-func below(cmd *cobra.Command, name string) string {
+func below(cmd *cobra.Command, name string) (quoted []string) {
 	for _, group := range cmd.Commands() {
 		for _, one := range group.Commands() {
 			if one.Name() == name {
-				return one.CommandPath()
+				quoted = append(quoted, strconv.Quote(one.CommandPath()))
 			}
 		}
 	}
-	return ""
+	return quoted
 }
 
 // Complete has the shell complete the values of a flag.

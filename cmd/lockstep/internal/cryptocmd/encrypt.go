@@ -114,7 +114,7 @@ is, or in base64 with --raw=false. The ciphertext of a symmetric key names its k
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.KeyID, "key", "", "decrypt with this key only")
+	cli.KeyVar(cmd, &r.KeyID, "key", "decrypt with this key only")
 	f.StringVar(&file, "in", "", "file to decrypt (default: standard input)")
 	rawVar(cmd, &raw, true, "plaintext")
 	f.StringArrayVar(&context, "context", nil, "encryption context that it was encrypted with, NAME=VALUE, repeatable")
@@ -150,7 +150,7 @@ the node: the plaintext does not leave it.
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.SourceKeyID, "from", "", "decrypt with this key only")
+	cli.KeyVar(cmd, &r.SourceKeyID, "from", "decrypt with this key only")
 	f.StringVar(&file, "in", "", "file with the ciphertext (default: standard input)")
 	rawVar(cmd, &raw, false, "new ciphertext")
 	f.StringArrayVar(&sourceContext, "source-context", nil, "encryption context of the old ciphertext, NAME=VALUE, repeatable")

@@ -39,7 +39,7 @@ func (a commands) aliasList() *cobra.Command {
 	r := &kms.ListAliasesRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "List aliases", Args: cobra.NoArgs,
 		Example: "  lockstep alias list\n  lockstep alias list --key 0b2c6c1e-4f57-4f0e-9d3a-3e1d6b0a7c55"}
-	cmd.Flags().StringVar(&r.KeyID, "key", "", "only aliases of this key")
+	cli.KeyVar(cmd, &r.KeyID, "key", "only aliases of this key")
 	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListAliases, (*client.Client).ListAliases), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker}, cli.Into(),
 		func(all *kms.ListAliasesAnswer) (*[]kms.AliasEntry, *string) { return &all.Aliases, &all.NextMarker },
 		func(w io.Writer, aliases []kms.AliasEntry) {
