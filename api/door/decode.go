@@ -31,6 +31,11 @@ func decode(body []byte, v any, options ...json.Options) error {
 		return nil
 	}
 	if body[0] != '{' {
+		for _, mark := range []string{"\uFEFF", "\xff\xfe", "\xfe\xff"} {
+			if bytes.HasPrefix(body, []byte(mark)) {
+				return kms.Errorf(kms.CodeInvalidRequest, "The body must be a JSON object. It begins with a byte-order mark: save it as UTF-8 without one.")
+			}
+		}
 		return kms.Errorf(kms.CodeInvalidRequest, "The body must be a JSON object.")
 	}
 	if deeperThan(body, maxDepth) {

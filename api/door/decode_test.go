@@ -92,6 +92,15 @@ func TestDecodeAccepts(t *testing.T) {
 	}
 }
 
+// A file that Windows saved looks like a JSON object to its sender, so the refusal names what cannot be seen.
+func TestDecodeNamesByteOrderMarks(t *testing.T) {
+	for _, body := range []string{"\uFEFF{}", "\xff\xfe{\x00}\x00", "\xfe\xff\x00{\x00}"} {
+		if err := Decode([]byte(body), &kms.Empty{}); kms.CodeOf(err) != kms.CodeInvalidRequest || !strings.Contains(err.Error(), "byte-order mark") {
+			t.Errorf("%q: %v", body, err)
+		}
+	}
+}
+
 // A decoded request must not change when the body's room is wiped and used again.
 func TestDecodeKeepsNothingOfTheBody(t *testing.T) {
 	body := []byte(`{"plaintext":"aGk=","encryption_context":{"name":"value"},"encryption_algorithm":"SYMMETRIC_DEFAULT"}`)
