@@ -199,6 +199,24 @@ func TestEveryOutputRenders(t *testing.T) {
 	}
 }
 
+// A member that AWS leaves out is absent, not empty: test suites compare whole answers.
+func TestMembersThatAWSLeavesOut(t *testing.T) {
+	replica := &fake{answer: &kms.ReplicateKeyAnswer{Key: kms.KeyMetadata{KeyID: aKey, CurrentKeyMaterialID: "00ff"}}}
+	w := serve(replica, "ReplicateKey", `{"KeyId":"`+aKey+`","ReplicaRegion":"eu-west-1"}`)
+	for _, member := range []string{"ReplicaTags", "CurrentKeyMaterialId"} {
+		if w.Code != http.StatusOK || strings.Contains(w.Body.String(), member) {
+			t.Errorf("%s: %d %s", member, w.Code, w.Body)
+		}
+	}
+	unexplained := kms.Errorf(kms.CodeUnsupported, "Why.")
+	unexplained.Unexplained = true
+	for _, err := range []error{unexplained, kms.Errorf(kms.CodeInvalidCiphertext, "Why."), kms.Errorf(kms.CodeInvalidSignature, "Why.")} {
+		if w := serve(&fake{err: err}, "ListKeys", "{}"); strings.Contains(w.Body.String(), "message") {
+			t.Errorf("%v: %s", err, w.Body)
+		}
+	}
+}
+
 func TestErrors(t *testing.T) {
 	for _, code := range kms.Codes() {
 		w := serve(&fake{err: kms.Errorf(code, "Why.")}, "ListKeys", "{}")

@@ -672,6 +672,7 @@ func TestImportAndRotate(t *testing.T) {
 	}
 	do.decrypts(t, key, do.encrypt(t, key), first)
 	w.refused(t, "a second announcement", do, kms.OpImportKeyMaterial, c.request(t, plains[2], asNew), kms.CodeInvalidState)
+	_, pending := do(kms.OpImportKeyMaterial, c.request(t, plains[2], asNew))
 	w.refused(t, "the announced as new", do, kms.OpImportKeyMaterial, c.request(t, plains[1], asNew), kms.CodeIncorrectKeyMaterial)
 	if c.bring(t, plains[1], until(w.after(100*24*time.Hour))) != second || c.bring(t, plains[0]) != first {
 		t.Error("material that is imported again has another id")
@@ -700,6 +701,9 @@ func TestImportAndRotate(t *testing.T) {
 
 	// Announced material goes without a trace.
 	third := c.bring(t, plains[2], asNew)
+	if said := fmt.Sprint(pending); !strings.Contains(said, second) || !strings.Contains(said, third) {
+		t.Errorf("the refusal of a second announcement does not name both materials: %s", said)
+	}
 	do.must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: third})
 	if w.live(third) {
 		t.Error("announced material that was deleted is still there")
