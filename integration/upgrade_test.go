@@ -247,7 +247,10 @@ func (u *upgrade) end() {
 	for _, n := range u.c.Nodes {
 		c := n.Client()
 		for key, ciphertext := range u.made {
-			if ciphertext == nil {
+			if ciphertext == nil { // it could not encrypt when it was made, which is also how a lost key looks
+				if err := roundTrip(ctx, key, c, c); err != nil {
+					u.t.Fatalf("%s: the key %s, which was acknowledged: %v", n.Name, key, err)
+				}
 				continue
 			}
 			d, err := c.Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: ciphertext})
