@@ -73,21 +73,20 @@ func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *
 // this one.
 func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bool {
 	if operation == "CreateGrant" {
-		q, ok := r.Call.Request.(*kms.CreateGrantRequest)
-		return ok && narrower(q, &g.Grant)
+		return r.use != nil && r.use.within != nil && r.use.within(r.Call.Request, &g.Grant)
 	}
 	if g.Constraints == nil || !slices.Contains(Contextual, operation) {
 		return true
 	}
-	return satisfies(g.Constraints, r.Facts.EncryptionContext)
+	return Satisfies(g.Constraints, r.Facts.EncryptionContext)
 }
 
 // Contextual are the operations that have an encryption context.
 var Contextual = []kms.GrantOperation{"Encrypt", "Decrypt", "ReEncryptFrom", "ReEncryptTo", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
 	"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext"}
 
-// satisfies reports whether an encryption context is one that constraints allow.
-func satisfies(c *kms.GrantConstraints, context map[string]string) bool {
+// Satisfies reports whether an encryption context is one that constraints allow.
+func Satisfies(c *kms.GrantConstraints, context map[string]string) bool {
 	if len(c.EncryptionContextEquals) > 0 && len(c.EncryptionContextEquals) != len(context) {
 		return false
 	}
@@ -102,29 +101,6 @@ func contains(all, some map[string]string) bool {
 		}
 	}
 	return true
-}
-
-// narrower reports whether a requested grant allows nothing that its parent does not: the parent has all its operations, and allows
-// every encryption context that it allows.
-func narrower(q *kms.CreateGrantRequest, parent *kms.Grant) bool {
-	for _, o := range q.Operations {
-		if !slices.Contains(parent.Operations, o) {
-			return false
-		}
-	}
-	if parent.Constraints == nil {
-		return true
-	}
-	c := q.Constraints
-	switch {
-	case c == nil:
-		return false
-	case len(c.EncryptionContextEquals) > 0: // one context
-		return satisfies(parent.Constraints, c.EncryptionContextEquals)
-	case len(c.EncryptionContextSubset) > 0: // every context that has these pairs
-		return len(parent.Constraints.EncryptionContextEquals) == 0 && contains(c.EncryptionContextSubset, parent.Constraints.EncryptionContextSubset)
-	}
-	return false
 }
 
 // guardGrant guards the grant that allowed the request.

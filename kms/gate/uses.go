@@ -64,6 +64,7 @@ type Use struct {
 
 	// conditions are the condition keys that say what is asked for, beside the tags, which its member Tags has.
 	conditions func(f *Facts, name string) (policy.Values, bool)
+	within     func(message any, g *kms.Grant) bool // see Within
 	// elements are the responseElements of the audit record; nil: the key's ARN of a change, and nothing of what changes nothing.
 	elements func(r *Request, answer any) []audit.Pair
 }
@@ -124,6 +125,13 @@ func Asks[Q any](conditions func(f *Facts, q *Q, name string) (policy.Values, bo
 // Has binds one condition key that is read from the message. It is absent when the value is empty.
 func Has[Q any](key string, says func(*Q) string) Option {
 	return Asks(func(_ *Facts, q *Q, name string) (policy.Values, bool) { return When(name, key, says(q)) })
+}
+
+// Within is for the operation that passes a grant on. A grant allows it only for messages that stay within that grant.
+func Within[Q any](within func(*Q, *kms.Grant) bool) Option {
+	return func(u *Use) {
+		u.within = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
+	}
 }
 
 // Tells binds the responseElements: an allow-list, without secrets, tokens, ciphertexts and documents. Times are written as

@@ -19,7 +19,7 @@ import (
 )
 
 func grantUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateGrant] = gate.Changing(checkCreateGrant, createGrant, replayGrant, gate.Asks(ofGrant), gate.Tells(grantElements))
+	all[kms.OpCreateGrant] = gate.Changing(checkCreateGrant, createGrant, replayGrant, gate.Asks(ofGrant), gate.Within(narrower), gate.Tells(grantElements))
 	all[kms.OpListGrants] = gate.Reading(gate.Unchecked, listGrants, gate.Knows(ofGrants))
 	all[kms.OpListRetirableGrants] = gate.Reading(gate.Unchecked, listRetirable)
 	all[kms.OpRetireGrant] = gate.Changing(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.Nothing))
@@ -420,4 +420,27 @@ func retire(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
 		return nil, err
 	}
 	return endGrant(r, "grant.retired", k, g, q.DryRun)
+}
+
+// narrower reports whether a requested grant allows nothing that its parent does not: the parent has all its operations, and allows
+// every encryption context that it allows.
+func narrower(q *kms.CreateGrantRequest, parent *kms.Grant) bool {
+	for _, o := range q.Operations {
+		if !slices.Contains(parent.Operations, o) {
+			return false
+		}
+	}
+	if parent.Constraints == nil {
+		return true
+	}
+	c := q.Constraints
+	switch {
+	case c == nil:
+		return false
+	case len(c.EncryptionContextEquals) > 0: // one context
+		return gate.Satisfies(parent.Constraints, c.EncryptionContextEquals)
+	case len(c.EncryptionContextSubset) > 0: // every context that has these pairs
+		return len(parent.Constraints.EncryptionContextEquals) == 0 && gate.Satisfies(parent.Constraints, c.EncryptionContextSubset)
+	}
+	return false
 }
