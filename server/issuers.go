@@ -17,9 +17,10 @@ import (
 func (n *node) issuers() (oidc.Reach, error) {
 	reach, err := oidc.ParseReach(n.cfg.IssuerHosts)
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
-		ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // a fetch has other things to do; without a leader, what is known here does
+		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // without a leader this runs out, and what is known here counts
 		defer cancel()
-		members, _ := n.replica.Members(ctx)
+		members, _ := n.replica.Members(brief)
+		// Names are looked up in the time of the fetch: if that runs out, nothing is fetched either.
 		return n.cfg.serves(at) || slices.ContainsFunc(members, func(m replica.Member) bool { return n.cfg.servedBy(ctx, m, at) })
 	}
 	return reach, err
