@@ -38,7 +38,7 @@ var imports = map[string][]string{
 	"trace":      {},
 	"stream":     {},
 	"text":       {},
-	"awsenv":     {},
+	"awsenv":     {"text"},
 
 	"transport":      {"trace", "text"},
 	"fsm":            {"storage"},
@@ -102,7 +102,7 @@ var imports = map[string][]string{
 		"cmd/lockstep/internal/statuscmd"},
 	"cmd/lockstep/internal/auditcmd":  {"text", "api/client", "kms", "audit/chain", "audit/verify", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cli":       {"text", "api/client", "transport", "kms"},
-	"cmd/lockstep/internal/dev":       {"platform", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli"},
+	"cmd/lockstep/internal/dev":       {"text", "platform", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/statuscmd": {"api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/keycmd":    {"text", "api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cryptocmd": {"text", "api/client", "kms", "cmd/lockstep/internal/cli"},

@@ -11,10 +11,11 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+
+	"github.com/lockstep-kms/lockstep/text"
 )
 
 // Env returns the value of a variable, "" when it is not set.
@@ -45,7 +46,7 @@ func (env Env) Client() (*awshttp.BuildableClient, error) {
 	if file == "" {
 		return client, nil
 	}
-	pem, err := os.ReadFile(file)
+	pem, err := text.ReadPEM(file)
 	pool := x509.NewCertPool()
 	if err == nil && !pool.AppendCertsFromPEM(pem) {
 		err = fmt.Errorf("%s has no certificates", file)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -174,8 +173,8 @@ func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
 	}
 	defer clear(shares)
 	var all []kms.SensitiveString
-	for lines := bufio.NewScanner(bytes.NewReader(shares)); lines.Scan(); {
-		if line := strings.TrimSpace(lines.Text()); line != "" && !slices.Contains(all, kms.SensitiveString(line)) {
+	for part := range bytes.FieldsFuncSeq(shares, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if line := string(bytes.TrimSpace(part)); line != "" && !slices.Contains(all, kms.SensitiveString(line)) {
 			all = append(all, kms.SensitiveString(line))
 		}
 	}

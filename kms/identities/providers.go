@@ -1,6 +1,7 @@
 package identities
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -192,7 +193,15 @@ func issuerName(url string) string {
 func takeIssuer(r *gate.Request, m *check.Member, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.CreateOIDCProviderRequest)
 	r.Note("url", kms.Printable(q.URL))
-	return checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS})
+	return cmp.Or(checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS}), wholeBundle(q.CACertificate))
+}
+
+// wholeBundle refuses new CA certificates of which one is damaged: it would be skipped without a word.
+func wholeBundle(pems string) error {
+	if _, err := text.WholePEM([]byte(pems)); err != nil {
+		return kms.Errorf(kms.CodeValidation, "The bundle of CA certificates %v.", err)
+	}
+	return nil
 }
 
 func createOIDC(r *gate.Request, q *kms.CreateOIDCProviderRequest) (*gate.Change, error) {
@@ -262,6 +271,9 @@ func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change
 		}
 		if q.CACertificate != nil {
 			p.CA = *q.CACertificate
+			if err := wholeBundle(p.CA); err != nil {
+				return err
+			}
 		}
 		if q.JWKS != nil {
 			p.Keys = *q.JWKS
@@ -380,7 +392,7 @@ func takeAuthorities(_ *gate.Request, _, pems string) error {
 			if strings.TrimSpace(string(rest)) != "" || n == 0 {
 				return bad
 			}
-			return nil
+			return wholeBundle(pems)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil || block.Type != "CERTIFICATE" || !cert.IsCA || !cert.BasicConstraintsValid || seen[string(cert.RawSubject)] == maxOfOneName {

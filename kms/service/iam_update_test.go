@@ -84,6 +84,10 @@ func TestTrustAnchorIsReplaced(t *testing.T) {
 	w.roleFor(t, "till", anchorTrust("a", ""), "")
 	w.must(t, w.alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: first.pem(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
 	old, young := byCertificate(aliceID, first.client(t, "x", nil)), byCertificate(aliceID, second.client(t, "x", nil))
+	damaged := strings.Replace(first.pem(), "\nM", "\n?", 1) + second.pem()
+	if _, err := w.Do(w.alice, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a", Certificate: damaged}); kms.CodeOf(err) != kms.CodeValidation {
+		t.Errorf("a bundle whose first authority is damaged: %v", err)
+	}
 	const no = kms.CodeUnauthenticated
 	for _, step := range []struct {
 		what       string

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/text"
 )
 
 // A rekey replaces the shares in dev.json, and only who did it has the new ones: they are given to the running cluster, which keeps them.
@@ -33,6 +34,9 @@ in the place of the ones before. Without arguments they are read from standard i
 				all, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxRequest))
 				if err != nil {
 					return err
+				}
+				if all, err = text.Decode(all); err != nil {
+					return fmt.Errorf("standard input %w", err)
 				}
 				given = string(all)
 			}
