@@ -2,7 +2,9 @@ package consensus
 
 import (
 	"io"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -53,5 +55,64 @@ func TestConfine(t *testing.T) {
 	empty := &raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 9}
 	if confine(empty); empty.LeaderCommitIndex != 7 {
 		t.Errorf("without entries %d are committed", empty.LeaderCommitIndex)
+	}
+}
+
+// oneTarget is a stream layer whose connections all lead to one listener.
+type oneTarget struct {
+	net.Listener
+	to net.Addr
+}
+
+func (s oneTarget) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	return net.Dial("tcp", s.to.String())
+}
+
+// A request is confined on each of its ways, also when the node at the other end does nothing about it.
+func TestEveryWayIsConfined(t *testing.T) {
+	for name, way := range map[string]struct{ sender, pipelined bool }{"sent": {true, false}, "pipelined": {true, true}, "received": {}} {
+		t.Run(name, func(t *testing.T) {
+			var target net.Addr
+			end := func(confines bool) raft.Transport {
+				l, err := net.Listen("tcp", "127.0.0.1:0")
+				if err != nil {
+					t.Fatal(err)
+				}
+				if target == nil {
+					target = l.Addr()
+				}
+				plain := raft.NewNetworkTransport(oneTarget{l, target}, 1, time.Minute, io.Discard)
+				t.Cleanup(func() { _ = plain.Close() })
+				if !confines {
+					return plain
+				}
+				n := &Node{ctx: t.Context(), running: make(chan struct{})}
+				close(n.running)
+				return newWire(n, plain)
+			}
+			follower, leader := end(!way.sender), end(way.sender)
+			committed := make(chan uint64, 1)
+			go func() {
+				asked := <-follower.Consumer()
+				committed <- asked.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex
+				asked.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+			}()
+			q, a := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, LeaderCommitIndex: 9}, new(raft.AppendEntriesResponse)
+			if way.pipelined {
+				p, err := leader.AppendEntriesPipeline("id", "follower")
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer p.Close()
+				if _, err := p.AppendEntries(q, a); err != nil {
+					t.Fatal(err)
+				}
+			} else if err := leader.AppendEntries("id", "follower", q, a); err != nil {
+				t.Fatal(err)
+			}
+			if got := <-committed; got != 7 {
+				t.Errorf("the follower is to commit up to %d, and has 7 entries in common with the leader", got)
+			}
+		})
 	}
 }

@@ -54,7 +54,7 @@ func TestPipelineEnds(t *testing.T) {
 			well := &answered{asked: raft.AppendEntriesRequest{Term: 7}, answer: raft.AppendEntriesResponse{Term: 7, Success: true}}
 			for range 3 {
 				go func() { inner.room <- struct{}{} }()
-				if _, err := p.AppendEntries(nil, nil); err != nil {
+				if _, err := p.AppendEntries(new(raft.AppendEntriesRequest), nil); err != nil {
 					t.Fatal(err)
 				}
 				inner.answers <- well
@@ -64,7 +64,7 @@ func TestPipelineEnds(t *testing.T) {
 			}
 			sent := make(chan error, 1)
 			go func() {
-				_, err := p.AppendEntries(nil, nil)
+				_, err := p.AppendEntries(new(raft.AppendEntriesRequest), nil)
 				sent <- err
 			}()
 			synctest.Wait()
