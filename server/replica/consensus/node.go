@@ -124,6 +124,8 @@ func (n *Node) start() (err error) {
 	if err != nil {
 		return errors.Join(fmt.Errorf("starting raft: %w", err), n.wire.Close(), n.store.Close())
 	}
+	_, restored := n.ends()
+	n.dropSuperseded(restored) // the node may have stopped right after it took that snapshot
 	close(n.running)
 	n.RegisterObserver(raft.NewObserver(nil, false, n.countLeaders))
 	n.store.Arm()

@@ -51,17 +51,23 @@ type survey struct {
 
 // end returns the end of this node's log.
 func (n *Node) end() logEnd {
+	log, snapshot := n.ends()
+	if log.Index < snapshot.Index {
+		return snapshot
+	}
+	return log
+}
+
+// ends returns the last entry that Raft has logged, and the last one of its snapshot.
+func (n *Node) ends() (log, snapshot logEnd) {
 	stats := n.Stats() // the only place where Raft tells the term of the last entry
 	number := func(key string) uint64 {
 		n, _ := strconv.ParseUint(stats[key], 10, 64)
 		return n
 	}
-	log := logEnd{Term: number("last_log_term"), Index: number("last_log_index")}
-	snapshot := logEnd{Term: number("last_snapshot_term"), Index: number("last_snapshot_index")}
-	if log.Index < snapshot.Index {
-		return snapshot
-	}
-	return log
+	log = logEnd{Term: number("last_log_term"), Index: number("last_log_index")}
+	snapshot = logEnd{Term: number("last_snapshot_term"), Index: number("last_snapshot_index")}
+	return log, snapshot
 }
 
 // serveRecall answers another node.
