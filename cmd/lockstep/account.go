@@ -12,14 +12,15 @@ import (
 
 func (a commands) account() *cobra.Command {
 	return a.ClientFlags(cli.Group("account", "Manage accounts (tenants)",
-		"An account is a tenant: its keys and names are its own. These commands are for access keys of the operator account; 'account alias' is for every account.",
+		`An account is a tenant with its own keys and names. Only the operator account can use these commands, except
+'account alias', which every account can use.`,
 		a.accountCreate(), a.accountList(), a.accountDisable(), a.accountAlias()))
 }
 
 func (a commands) accountAlias() *cobra.Command {
 	set, drop := &kms.AccountAliasRequest{}, &kms.DeleteAccountAliasRequest{}
 	return cli.Group("alias", "Name your own account", "An account can have one alias, which people and tools can show. Requests name an account by its id, never by the alias.",
-		cli.Command(a.App, &cobra.Command{Use: "create ALIAS", Short: "Give your account an alias, in place of the one that it has",
+		cli.Command(a.App, &cobra.Command{Use: "create ALIAS", Short: "Set or replace your account's alias",
 			Long:    "Gives your account an alias of 3 to 63 lower-case letters, digits and single hyphens.",
 			Example: "  lockstep account alias create shop-production"},
 			cli.Answerless(kms.OpCreateAccountAlias, (*client.Client).CreateAccountAlias), set, cli.Into(&set.AccountAlias),
@@ -32,7 +33,7 @@ func (a commands) accountAlias() *cobra.Command {
 					cli.Row(w, alias)
 				}
 			}),
-		cli.Command(a.App, &cobra.Command{Use: "delete ALIAS", Short: "Take the alias off your account", Example: "  lockstep account alias delete shop-production"},
+		cli.Command(a.App, &cobra.Command{Use: "delete ALIAS", Short: "Remove your account's alias", Example: "  lockstep account alias delete shop-production"},
 			cli.Answerless(kms.OpDeleteAccountAlias, (*client.Client).DeleteAccountAlias), drop, cli.Into(&drop.AccountAlias),
 			cli.Say(func() string { return "The account has no alias any more." })))
 }
@@ -42,7 +43,7 @@ func (a commands) accountCreate() *cobra.Command {
 	cmd := &cobra.Command{Use: "create", Short: "Create an account; prints its root access key, once", Args: cobra.NoArgs,
 		Example: "  lockstep account create --name shop\n  lockstep account create --id 111122223333 --name shop -o json"}
 	cmd.Flags().StringVar(&r.AccountID, "id", "", "12-digit id (default: a random one)")
-	cmd.Flags().StringVar(&r.Name, "name", "", "what people call it")
+	cmd.Flags().StringVar(&r.Name, "name", "", "display name")
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreateAccount, (*client.Client).CreateAccount), r, cli.Into(), func(w io.Writer, answer *kms.CreateAccountAnswer) {
 		cli.Pairs(w, "ACCOUNT", answer.Account.AccountID, "NAME", answer.Account.Name,
 			"ACCESS KEY ID", answer.AccessKeyID, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
@@ -94,7 +95,7 @@ func (a commands) settingPut() *cobra.Command {
 }
 
 func (a commands) whoami() *cobra.Command {
-	cmd := &cobra.Command{Use: "whoami", Short: "Say who the access key belongs to", Args: cobra.NoArgs, Example: "  lockstep whoami"}
+	cmd := &cobra.Command{Use: "whoami", Short: "Show the identity you are logged in as", Args: cobra.NoArgs, Example: "  lockstep whoami"}
 	return a.ClientFlags(cli.Command(a.App, cmd, cli.Answering(kms.OpGetCallerIdentity, cli.Bare((*client.Client).GetCallerIdentity)), &kms.Empty{}, cli.Into(),
 		func(w io.Writer, answer *kms.CallerIdentityAnswer) {
 			cli.Pairs(w, "ACCOUNT", answer.Account, "ARN", answer.ARN, "USER ID", answer.UserID)

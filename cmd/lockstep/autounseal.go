@@ -14,9 +14,9 @@ import (
 
 func (a commands) operatorAutoUnseal() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "auto-unseal", Short: "Show which keys unseal nodes that are started, without people", Args: cobra.NoArgs,
-		Long: `Shows the keys of providers that unseal nodes when they are started. Key shares unseal them at any time all the
-same, and alone after 'lockstep operator seal'. Whether each node could unseal by itself is in 'lockstep status'.`,
+		Use: "auto-unseal", Short: "Show and manage the keys that unseal nodes automatically", Args: cobra.NoArgs,
+		Long: `Shows the provider keys that unseal nodes at startup. Key shares always work too, and are the only way to
+unseal after 'lockstep operator seal'. 'lockstep status' shows whether each node could unseal itself.`,
 		Example: "  lockstep operator auto-unseal\n  lockstep operator auto-unseal -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -51,11 +51,11 @@ func autoUnsealRows(w io.Writer, s *kms.AutoUnsealAnswer) {
 
 func (a commands) autoUnsealAdd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "add [SHARE...]", Short: "Have the provider of the first address's node unseal the cluster", Args: someShares,
-		Long: `Has the provider that the first address's node has in its configuration (auto_unseal) keep a key that unseals the
-cluster. That takes a threshold of the key shares, since whoever can use the provider and has a copy of a data directory
-or backup can read everything from then on. The shares come from hidden prompts, from standard input (one a line), or
-from arguments, which others on this machine can see while the command runs.`,
+		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node", Args: someShares,
+		Long: `Enables auto-unseal with the provider (auto_unseal) of the node at the first address. This requires a
+threshold of key shares, because anyone who can use the provider and has a data directory or backup can then
+read everything. Shares are read from hidden prompts, standard input (one per line), or arguments, which other
+users of this machine can see while the command runs.`,
 		Example: "  lockstep operator auto-unseal add\n  lockstep operator auto-unseal add < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -79,9 +79,9 @@ from arguments, which others on this machine can see while the command runs.`,
 func (a commands) autoUnsealRemove() *cobra.Command {
 	r := kms.RemoveAutoUnsealRequest{}
 	cmd := &cobra.Command{
-		Use: "remove KEY", Short: "Have a provider's key unseal no more",
-		Long: `Takes a provider's key away, as 'lockstep operator auto-unseal' names it. Backups and copies of data directories from
-before still open with that key; if somebody else may have it, replace the keys: 'lockstep operator rekey'.`,
+		Use: "remove KEY", Short: "Stop unsealing with a provider's key",
+		Long: `Removes a provider's key, by the name that 'lockstep operator auto-unseal' shows. The key still opens older
+backups and copies of data directories. If it may have leaked, run 'lockstep operator rekey'.`,
 		Example: "  lockstep operator auto-unseal remove file:0f8a4c2be1d36975",
 	}
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpRemoveAutoUnseal, (*client.Client).RemoveAutoUnseal), &r, cli.Into(&r.Name), autoUnsealRows)

@@ -28,7 +28,7 @@ func (o *certOptions) validity() (transport.Validity, error) {
 }
 
 func newCertCommand() *cobra.Command {
-	return cli.Group("cert", "Make the cluster's certificates", `Makes the cluster's CA and the certificates it signs. Nodes trust each other and operators by this CA
+	return cli.Group("cert", "Issue and renew the cluster's certificates", `Makes the cluster's CA and the certificates it signs. Nodes trust each other and operators by this CA
 alone: keep ca-key.pem off the nodes. No key is ever overwritten; keys are written with mode 0600.`,
 		certCA(), certNode(), certOperator(), certServer(), certRenew())
 }
@@ -38,8 +38,8 @@ func certCA() *cobra.Command {
 	var name, before string
 	cmd := &cobra.Command{
 		Use: "ca", Short: "Make a certificate authority: ca.pem and ca-key.pem", Args: cobra.NoArgs,
-		Long: `Makes ca.pem and ca-key.pem. With --beside it takes the place of another CA: both.pem, written too, has the certificates of both,
-for nodes to trust until all certificates are renewed ('lockstep cert renew').`,
+		Long: `Creates ca.pem and ca-key.pem. To replace an existing CA, use --beside. This also writes both.pem with the old
+and new CA certificates, for nodes to trust until you have renewed every certificate ('lockstep cert renew').`,
 		Example: `  lockstep cert ca --out certs
   lockstep cert ca --out new --beside certs`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -74,7 +74,7 @@ for nodes to trust until all certificates are renewed ('lockstep cert renew').`,
 	}
 	cmd.Flags().StringVar(&name, "name", "Lockstep CA", "name that shows in the certificates")
 	cmd.Flags().StringVar(&o.out, "out", ".", "folder to write to")
-	cmd.Flags().StringVar(&before, "beside", "", "folder of the CA whose place it takes")
+	cmd.Flags().StringVar(&before, "beside", "", "folder of the CA to replace")
 	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default ten years)")
 	return cmd
 }

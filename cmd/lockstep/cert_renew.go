@@ -18,10 +18,10 @@ import (
 func certRenew() *cobra.Command {
 	var o certOptions
 	cmd := &cobra.Command{
-		Use: "renew FILE...", Short: "Renew certificates: the same names and key, a later end", Args: cobra.MinimumNArgs(1),
-		Long: `Puts a new certificate in the place of each FILE and keeps the old one as FILE.old. The names and the key stay the same, so the
-key may stay where it is: the certificate is all that is needed, also one that has ended. Install the new files where the old
-ones were; nodes use them without a restart.
+		Use: "renew FILE...", Short: "Renew certificates, keeping their names and keys", Args: cobra.MinimumNArgs(1),
+		Long: `Replaces each FILE with a new certificate for the same names and key, and keeps the old one as FILE.old. It
+does not need the certificate's private key, and also renews expired certificates. Install the new files over
+the old ones; nodes load them without a restart.
 
 The certificate of the CA itself is renewed in the same way. All that it has signed stays valid. To replace the CA and its key,
 see 'lockstep cert ca --beside'.`,
@@ -58,7 +58,7 @@ see 'lockstep cert ca --beside'.`,
 		},
 	}
 	cmd.Flags().StringVar(&o.ca, "ca", ".", "folder with ca.pem and ca-key.pem")
-	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default 825, of a CA ten years)")
+	cmd.Flags().IntVar(&o.days, "days", 0, "days until it expires (default 825, or ten years for a CA)")
 	return cmd
 }
 

@@ -16,13 +16,13 @@ import (
 func (a commands) operatorDestruction() *cobra.Command {
 	status := &cobra.Command{
 		Use: "status [KEY]", Short: "Show, node by node, where sealed material of deleted keys may be left", Args: cli.AtMost("KEY"),
-		Long: `A key that was deleted is gone from every node's memory. Its sealed material stays in the Raft log, the snapshots and the
-backups from before, and whoever has those and a threshold of key shares can open it while the keyring has the keys
-of then. This command says for each node whether its copies reach back to before the deletion, and what ends that.
-A node that does not tell is shown as not known.
+		Long: `A deleted key is gone from every node's memory, but its encrypted material remains in the Raft log and in
+older snapshots and backups. Anyone with one of these and a threshold of key shares can decrypt it while the
+keyring still has the old keys. This command shows whether each node has copies from before the deletion, and
+when they go away. A node that does not report is shown as not known.
 
-KEY is the id or ARN of a deleted key. Without it the keys are listed that were deleted in the last seven days; one that was
-deleted before is found on the audit trail. Backups that were made by hand and copies of disks are known to nobody.`,
+KEY is the id or ARN of a deleted key. Without KEY, the command lists the keys deleted in the last seven days.
+Older deletions are looked up in the audit trail. Manual backups and disk images are not tracked.`,
 		Example: "  lockstep operator destruction status\n  lockstep operator destruction status 1234abcd-12ab-34cd-56ef-1234567890ab",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -49,7 +49,7 @@ deleted before is found on the audit trail. Backups that were made by hand and c
 		},
 	}
 	return cli.Group("destruction", "See what is left of deleted keys",
-		"What stands between the deletion of a key and its destruction.", cli.Calls(status, kms.OpDestructionStatus.Name))
+		"Shows where encrypted copies of deleted keys may remain.", cli.Calls(status, kms.OpDestructionStatus.Name))
 }
 
 // deletedKeys lists keys with how many nodes may have something of each, and from when the nodes' copies are.

@@ -20,15 +20,15 @@ import (
 func (a commands) doctor() *cobra.Command {
 	var dir, config, token string
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Look for what needs doing, and say what to do", Args: cobra.NoArgs,
-		Long: `Looks at a running cluster: sealed and missing nodes, clocks, lags, states that differ, certificates, free space, the audit
-trail, key shares, backups, versions and levels, votes, and how many nodes may fail. It says for each finding what to do. What this
-identity is not shown is named.
+		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
+		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state, certificates, free space,
+the audit trail, key shares, backups, versions and levels, voters and fault tolerance. It suggests a fix for
+each problem, and lists the checks that your identity has no access to.
 
-With --data-dir it looks at the data directory of a stopped node instead, and with --config, which names the configuration of that
-node, also at its certificates and at its audit files with the rotated ones. It changes nothing there.
+With --data-dir it checks a stopped node's data directory instead. With --config it also checks that node's
+certificates and audit files, including rotated ones. It changes nothing.
 
-Exit status 1 when something needs doing.`,
+Exit status 1 if it finds a problem.`,
 		Example: `  lockstep doctor
   LOCKSTEP_METRICS_TOKEN=... lockstep doctor -o json
   lockstep doctor --data-dir /var/lib/lockstep/data
@@ -47,8 +47,8 @@ Exit status 1 when something needs doing.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to look at")
-	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to look at")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
+	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
 	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents", "RekeyStatus"))
 }

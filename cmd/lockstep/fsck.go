@@ -32,7 +32,7 @@ func (a commands) operatorFsck() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "fsck DIR", Short: "Check the data directory of a stopped node", Args: cli.Exactly("DIR"),
 		Long: `Checks a node's data directory without changing it: the checksum of every log entry, that this release
-knows every command, and every snapshot down to the digest of its state. The node must not run.
+knows every command, and every snapshot down to the digest of its state. The node must be stopped.
 It needs no shares: what it reads is ciphertext.
 
 --compare shows in which records another data directory differs, for instance that of a node that is

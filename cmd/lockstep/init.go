@@ -25,17 +25,16 @@ func (a commands) operatorInit() *cobra.Command {
 	var r client.InitRequest
 	cmd := &cobra.Command{
 		Use: "init", Short: "Make the cluster's keys, once; prints shares and the first access key", Args: cobra.NoArgs,
-		Long: `Makes the keys of a new cluster and prints the unseal shares and the first access key. They are printed
-this once and kept nowhere: give each share to another person or place.
+		Long: `Generates a new cluster's keys, and prints the unseal shares and the first access key. They are printed only
+once and are not stored. Give each share to a different person, or keep it in a different place.
 
 A cluster that was just started needs a moment to form. The command waits for it, for up to 2 minutes, and
-says on standard error what for.
+reports on standard error what it is waiting for.
 
-From another machine than the node's own it needs the init_token of the node's configuration, from
-LOCKSTEP_INIT_TOKEN or --init-token. If the answer was lost, --again with that token makes everything
-anew, until the cluster was first unsealed.
+To run it from another machine, pass the node's init_token in LOCKSTEP_INIT_TOKEN or --init-token. If you lose
+the output, --again with that token starts over. This works only until the cluster is first unsealed.
 
-With --recipient, once for each holder, each share is printed as a file of age (https://age-encryption.org) that only
+With --recipient, once for each holder, each share is printed as an age file (https://age-encryption.org) that only
 its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator unseal --cluster'.`,
 		Example: `  lockstep operator init --shares 5 --threshold 3
   LOCKSTEP_INIT_TOKEN=... lockstep operator init --shares 5 --threshold 3 --again
@@ -63,10 +62,10 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 	}
 	f := cmd.Flags()
 	f.IntVar(&r.Shares, "shares", 5, "number of shares, up to 32")
-	f.IntVar(&r.Threshold, "threshold", 3, "shares that it takes to unseal")
+	f.IntVar(&r.Threshold, "threshold", 3, "number of shares needed to unseal")
 	f.StringArrayVar(&r.Recipients, "recipient", nil, recipientHelp)
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token (LOCKSTEP_INIT_TOKEN)")
-	f.BoolVar(&r.Again, "again", false, "replace shares and access key whose answer was lost")
+	f.BoolVar(&r.Again, "again", false, "start over if the output of an earlier init was lost")
 	return cli.Calls(cmd, "Init")
 }
 

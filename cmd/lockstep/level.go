@@ -13,12 +13,12 @@ import (
 
 func (a commands) operatorLevel() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "level", Short: "Show whether nodes can return to the release before, and when that ends", Args: cobra.NoArgs,
-		Long: `Shows how the cluster stands between two releases. What a release adds has a level and is refused until the
-cluster has taken that level. It does so by itself once every node has run the release for a day (the setting level_soak).
-Until then every node can return to the release before.
+		Use: "level", Short: "Show whether, and until when, an upgrade can be rolled back", Args: cobra.NoArgs,
+		Long: `Shows the state of an upgrade. A release's new features belong to a level, and stay off until the cluster
+takes that level. This happens automatically once every node has run the release for a day (the level_soak
+setting). Until then, any node can roll back to the previous release.
 
-'lockstep operator level take' takes it now, 'lockstep operator level hold' keeps the way back open.`,
+'lockstep operator level take' takes it now, 'lockstep operator level hold' keeps rollback possible.`,
 		Example: "  lockstep operator level\n  lockstep operator level -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
@@ -38,9 +38,9 @@ Until then every node can return to the release before.
 
 func (a commands) operatorLevelTake() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "take", Short: "Take the next level now; no node can return to the release before", Args: cobra.NoArgs,
-		Long: `Takes the level of the newest release that every node runs, also when it is held. What that release adds can be
-used at once, and no node can return to the release before. It is refused while a node runs an earlier release
+		Use: "take", Short: "Take the next level now, which rules out a rollback", Args: cobra.NoArgs,
+		Long: `Takes the level of the newest release that every node runs, even if the level is on hold. The new features
+become available immediately, and no node can roll back. The command fails if a node runs an earlier release
 or does not answer.`,
 		Example: "  lockstep operator level take",
 	}
@@ -50,9 +50,9 @@ or does not answer.`,
 func (a commands) operatorLevelHold() *cobra.Command {
 	var r kms.HoldLevelRequest
 	cmd := &cobra.Command{
-		Use: "hold", Short: "Keep the way back to the release before open", Args: cobra.NoArgs,
-		Long: `Keeps the cluster from taking the next level by itself, so that every node can return to the release before, for as
-long as you like. --off ends that; 'lockstep operator level take' does too.`,
+		Use: "hold", Short: "Stay at the current level, so that rollback remains possible", Args: cobra.NoArgs,
+		Long: `Stops the cluster from taking the next level automatically, so that nodes can still roll back to the previous
+release. The hold lasts until --off or 'lockstep operator level take'.`,
 		Example: "  lockstep operator level hold\n  lockstep operator level hold --off",
 	}
 	cmd.Flags().BoolVar(&r.Off, "off", false, "let the cluster take the next level by itself again")

@@ -56,7 +56,7 @@ certificate. To take the removed machine itself back, name its key with --key; t
 status have the whole command.`,
 		Example: "  lockstep operator allow node-4\n  lockstep operator allow node-4 --key SHA256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 	}
-	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key that may be shown again: SHA256:...")
+	cmd.Flags().StringVar(&r.Key, "key", "", "fingerprint of a removed node's certificate key to accept again: SHA256:...")
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpAllowMember, (*client.Client).AllowMember), &r, cli.Into(&r.Name),
 		cli.Say(func() string { return r.Name + " may join." }))
 }
@@ -65,24 +65,23 @@ func (a commands) operatorRemove() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a node; its name and its certificate's key are refused from then on", Args: cli.Exactly("NAME"),
-		Long: `Removes a node, and says how many of the others may fail then; on a terminal it asks before. The node seals
-itself as soon as it hears of it. With --wait all the command returns when the removed node can answer nothing any
-more: at once when it is reachable, else when its lease is over.`,
+		Long: `Removes a node and reports how many failures the cluster can then survive. On a terminal it asks for
+confirmation. The node seals itself when it learns of its removal. With --wait all, the command returns only
+when the node can no longer serve: immediately if it is reachable, otherwise when its lease expires.`,
 		Example: "  lockstep operator remove node-4\n  lockstep operator remove node-4 --wait all",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return takeVote(cmd.Context(), a, args[0], "remove", "is removed", yes, (*client.Client).RemoveMember, &kms.RemoveMemberRequest{Name: args[0]})
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask on a terminal")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cli.Calls(a.WriteFlags(cmd), "RemoveMember")
 }
 
 func (a commands) operatorPromote() *cobra.Command {
 	var r kms.MemberRequest
 	cmd := &cobra.Command{
-		Use: "promote NAME", Short: "Give a demoted node its vote again",
-		Long: `Gives a node that was demoted its vote again, which it has as soon as it has caught up. A node that has just
-joined gets one by itself.`,
+		Use: "promote NAME", Short: "Make a demoted node a voter again",
+		Long:    `Makes a demoted node a voter again, as soon as it has caught up. New nodes are promoted automatically.`,
 		Example: "  lockstep operator promote node-4",
 	}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpPromoteMember, (*client.Client).PromoteMember), &r, cli.Into(&r.Name),
@@ -92,25 +91,25 @@ joined gets one by itself.`,
 func (a commands) operatorDemote() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "demote NAME", Short: "Take a node's vote; it goes on serving", Args: cli.Exactly("NAME"),
-		Long: `Takes a node's vote, until 'lockstep operator promote' gives it one again. The node serves everything as before,
-and no change waits for its disk: for one that is far away, slow, or about to be stopped for long. It says how many
-nodes may fail then; on a terminal it asks before.`,
+		Use: "demote NAME", Short: "Make a node a non-voter; it keeps serving", Args: cli.Exactly("NAME"),
+		Long: `Makes a node a non-voter until 'lockstep operator promote'. It keeps serving all requests, but changes no
+longer wait for its disk. Use this for a node that is distant, slow, or about to be stopped for a long time.
+The command reports how many failures the cluster can then survive, and asks for confirmation on a terminal.`,
 		Example: "  lockstep operator demote node-4",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return takeVote(cmd.Context(), a, args[0], "demote", "has no vote", yes, (*client.Client).DemoteMember, &kms.MemberRequest{Name: args[0]})
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask on a terminal")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cli.Calls(a.WriteFlags(cmd), "DemoteMember")
 }
 
 func (a commands) operatorTransferLeader() *cobra.Command {
 	var r kms.TransferLeadershipRequest
 	cmd := &cobra.Command{
-		Use: "transfer-leader [NAME]", Short: "Have another node lead", Args: cli.AtMost("NAME"),
-		Long: `Makes a node the leader; without a name the one that is fittest for it. A node that is stopped or removed hands leadership
-over by itself.`,
+		Use: "transfer-leader [NAME]", Short: "Move leadership to another node", Args: cli.AtMost("NAME"),
+		Long: `Moves leadership to the named node, or to the best candidate if you name none. A node that is stopped or
+removed hands over leadership automatically.`,
 		Example: "  lockstep operator transfer-leader\n  lockstep operator transfer-leader node-2",
 	}
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpTransferLeadership, (*client.Client).TransferLeadership), &r,
@@ -128,7 +127,7 @@ const replaceLook = time.Second // between looks whether the new node is there
 func (a commands) operatorReplace() *cobra.Command {
 	var within time.Duration
 	cmd := &cobra.Command{
-		Use: "replace OLD NEW", Short: "Have a new node take the place of another", Args: cli.Exactly("OLD", "NEW"),
+		Use: "replace OLD NEW", Short: "Replace a node with a new one", Args: cli.Exactly("OLD", "NEW"),
 		Long: `Lets the node NEW join, waits until it has a vote and is unsealed, and only then removes OLD. Start and unseal NEW
 before or meanwhile, with the address of any member in its peers. When the command is interrupted, run it again: it goes on
 where it was. A node whose disk was lost needs none of it: start it with an empty data directory and its old name.`,
@@ -142,7 +141,7 @@ where it was. A node whose disk was lost needs none of it: start it with an empt
 			return a.replace(ctx, args[0], args[1])
 		},
 	}
-	cmd.Flags().DurationVar(&within, "within", time.Hour, "give up after this long; OLD stays then")
+	cmd.Flags().DurationVar(&within, "within", time.Hour, "give up after this long; OLD is not removed")
 	return cli.Calls(cmd, "ReadMembers", "AllowMember", "RemoveMember")
 }
 

@@ -27,7 +27,8 @@ const stillSealedWait = 5 * time.Second
 
 func (a commands) operator() *cobra.Command {
 	return a.ClientFlags(cli.Group("operator", "Initialize, unseal, seal and manage the nodes",
-		"What an operator does with a cluster. init, unseal, seal and status concern the first address, unless --cluster says otherwise.",
+		`Commands for cluster operators. init, unseal and seal act on the first address; with --cluster, unseal and
+seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
 		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(), a.operatorSnapshot(), a.operatorRootKey(), a.operatorFsck(), a.operatorRecover()))
@@ -187,7 +188,7 @@ func sealRows(w io.Writer, s client.SealStatus) {
 
 func (a commands) operatorCancel() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cancel-unseal ATTEMPT_ID", Short: "Forget the shares of an attempt", Args: cli.Exactly("ATTEMPT_ID"),
+		Use: "cancel-unseal ATTEMPT_ID", Short: "Discard the shares submitted so far", Args: cli.Exactly("ATTEMPT_ID"),
 		Example: "  lockstep operator cancel-unseal 6f1b7d0c0f0a4f4e8a540d8f2c9f1e11",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -236,7 +237,7 @@ func (a commands) operatorSeal() *cobra.Command {
 
 func (a commands) operatorStatus() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show what each node can do, and how far unsealing is", Args: cobra.NoArgs,
+		Use: "status", Short: "Show each node's health and unseal progress", Args: cobra.NoArgs,
 		Long:    "Asks every address for its health and seal status. It needs no identity. Exit status 1 when no node answers.",
 		Example: "  lockstep operator status\n  lockstep operator status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -38,9 +38,9 @@ func (a commands) operatorRecover() *cobra.Command {
 	var dry, yes bool
 	cmd := &cobra.Command{
 		Use: "recover --data-dir DIR", Short: "Make a stopped node's data directory a cluster of one, when the majority is lost", Args: cobra.NoArgs,
-		Long: `For the day on which a majority of the nodes has lost its disks for good: makes the data directory of a
-stopped node a cluster of one, with every key that is in it. As long as a majority of the data
-directories still exists, put those back instead: nothing is lost then.
+		Long: `Turns a stopped node's data directory into a cluster of one, with all the keys it contains. Use this only when
+a majority of the nodes have permanently lost their disks. If a majority of the data directories still exist,
+put them back instead, and nothing is lost.
 
   1. Stop all nodes. Move every data directory away and keep it: none is to be deleted, whatever it holds.
   2. Look for the one with the latest state: --dry-run names it when it is given all of them. 'lockstep
@@ -88,7 +88,7 @@ cluster have a leader: then no majority was lost.`,
 	f := cmd.Flags()
 	f.StringArrayVar(&dirs, "data-dir", nil, "data directory of the stopped node; several with --dry-run")
 	f.BoolVar(&dry, "dry-run", false, "only show what is in it")
-	f.BoolVar(&yes, "yes", false, "do not ask on a terminal")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
 

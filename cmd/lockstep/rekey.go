@@ -23,21 +23,21 @@ import (
 func (a commands) operatorRekey() *cobra.Command {
 	r := kms.RekeyRequest{}
 	cmd := &cobra.Command{
-		Use: "rekey [SHARE...]", Short: "Make new key shares, which take over when the rekey is finished", Args: someShares,
-		Long: `Makes a new set of key shares, and new keys for them to open, with a threshold of the present shares. They
-come from hidden prompts, from standard input (one a line), or from arguments, which others on this
-machine can see while the command runs. The new shares are printed this once and kept nowhere.
+		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: someShares,
+		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
+read from hidden prompts, standard input (one per line), or arguments, which other users of this machine can
+see while the command runs. The new shares are printed only once and are not stored.
 
-They unseal nothing yet, and the present ones stay valid. Give each to its holder, who proves it with
-'lockstep operator rekey prove'; then 'lockstep operator rekey finish' has the new set take over, and
-'lockstep operator rekey cancel' drops it.
+The new shares cannot unseal yet, and the current ones stay valid. Each holder confirms receipt with
+'lockstep operator rekey prove'. Then 'lockstep operator rekey finish' activates the new shares, or
+'lockstep operator rekey cancel' discards them.
 
-With --recipient, once for each holder, each share is printed as a file of age (https://age-encryption.org) that only
+With --recipient, once for each holder, each share is printed as an age file (https://age-encryption.org) that only
 its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator rekey prove'.
 
-With --shares-only the root key and the keyring stay. That is enough when shares are to be held by others
-who are trusted as much. It is not when somebody may keep old shares and get at a disk, a backup or the
-log: an old copy of the wrapped root key, opened with them, goes on opening whatever is written later.`,
+With --shares-only the root key and the keyring are kept. Use it only if you still trust the old holders.
+Anyone with the old shares and an old disk, backup or log can recover the root key, which also decrypts
+everything written later.`,
 		Example: "  lockstep operator rekey --shares 5 --threshold 3\n  lockstep operator rekey --shares 3 --threshold 2 < shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -66,7 +66,7 @@ log: an old copy of the wrapped root key, opened with them, goes on opening what
 	}
 	f := cmd.Flags()
 	f.IntVar(&r.Shares, "shares", 5, "number of shares, up to 32")
-	f.IntVar(&r.Threshold, "threshold", 3, "shares that it takes to unseal")
+	f.IntVar(&r.Threshold, "threshold", 3, "number of shares needed to unseal")
 	f.StringArrayVar(&r.Recipients, "recipient", nil, recipientHelp)
 	f.BoolVar(&r.SharesOnly, "shares-only", false, "keep the root key and the keyring")
 	cmd.AddCommand(a.rekeyStatus(), a.rekeyProve(), a.rekeyFinish(), a.rekeyCancel())
@@ -76,7 +76,7 @@ log: an old copy of the wrapped root key, opened with them, goes on opening what
 // ageFile is a file of age in its text form: nothing else is printed as it is.
 var ageFile = regexp.MustCompile(`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
 
-const recipientHelp = "public key of age or SSH that one share is encrypted to, once for each holder"
+const recipientHelp = "age or SSH public key to encrypt one share to, once for each holder"
 
 // oneForEach makes as many shares as there are recipients, unless --shares says otherwise, which is refused.
 func oneForEach(cmd *cobra.Command, shares *int, recipients []string) {
@@ -159,8 +159,8 @@ func numbers(all []int) string {
 func (a commands) rekeyStatus() *cobra.Command {
 	var share int
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show which key shares unseal, which are to take over, and who has proven his", Args: cobra.NoArgs,
-		Long: `Shows which key shares unseal, which set is to take over, and the numbers of its shares that their holders have proven.
+		Use: "status", Short: "Show the current and pending key shares, and which are proven", Args: cobra.NoArgs,
+		Long: `Shows the current and pending sets of key shares, and the numbers of the shares that have been proven.
 With --share it prints one share again that was encrypted to a recipient.`,
 		Example: "  lockstep operator rekey status\n  lockstep operator rekey status --share 2 > share-2.age",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -188,9 +188,9 @@ With --share it prints one share again that was encrypted to a recipient.`,
 
 func (a commands) rekeyProve() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "prove [SHARE...]", Short: "Prove that a holder has his new share", Args: someShares,
-		Long: `Proves that a holder has his new share: 'lockstep operator rekey status' shows it from then on. The share is read as
-'lockstep operator rekey' reads shares, and kept nowhere.`,
+		Use: "prove [SHARE...]", Short: "Confirm that a holder has received a new share", Args: someShares,
+		Long: `Confirms that a holder has received a new share, which 'lockstep operator rekey status' then shows as proven.
+The share is read in the same way as for 'lockstep operator rekey', and is not stored.`,
 		Example: "  lockstep operator rekey prove\n  lockstep operator rekey prove < share.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			shares, err := a.keyShares(args, 1)
@@ -206,13 +206,13 @@ func (a commands) rekeyProve() *cobra.Command {
 func (a commands) rekeyFinish() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "finish [SHARE...]", Short: "Have the new key shares take over; the ones before unseal nothing any more", Args: someShares,
-		Long: `Has the new key shares take over, with a threshold of them, which are read as 'lockstep operator rekey' reads
-shares. From then on the shares before are refused. Nodes that are unsealed go on serving. One that cannot
-be reached seals itself once it hears of the change.
+		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones", Args: someShares,
+		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
+same way as for 'lockstep operator rekey'. Unsealed nodes keep serving. An unreachable node seals itself when
+it learns of the change.
 
-Backups and copies of data directories from before open with the shares before, for ever. Holders destroy
-those once no such copy is kept.`,
+The old shares will always open older backups and copies of data directories. Destroy them once you no longer
+keep such copies.`,
 		Example: "  lockstep operator rekey finish\n  lockstep operator rekey finish < new-shares.txt",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -257,7 +257,7 @@ those once no such copy is kept.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask on a terminal")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus")
 }
 
@@ -278,8 +278,8 @@ func (a commands) finishWithout(f *os.File, p *kms.PendingRekey) error {
 }
 
 func (a commands) rekeyCancel() *cobra.Command {
-	return cli.Command(a.App, &cobra.Command{Use: "cancel", Short: "Drop the new key shares; the present ones stay valid",
-		Long:    "Drops the key shares that were to take over. The present ones stay valid.",
+	return cli.Command(a.App, &cobra.Command{Use: "cancel", Short: "Discard the new key shares; the current ones stay valid",
+		Long:    "Discards the pending key shares. The current ones stay valid.",
 		Example: "  lockstep operator rekey cancel"},
 		cli.Answerless(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) error {
 			return c.RekeyCancel(ctx, opts...)

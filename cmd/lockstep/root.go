@@ -49,13 +49,13 @@ type commands struct{ *cli.App }
 
 // newRootCommand returns the command tree.
 func newRootCommand(s cli.Streams) *cobra.Command {
-	root := cli.Group("lockstep", "A key management cluster", `Lockstep is a key management cluster: what AWS KMS is, on machines you own.
+	root := cli.Group("lockstep", "A key management cluster", `Lockstep is a key management cluster: AWS KMS on your own machines.
 
 Client commands read LOCKSTEP_ADDR (comma-separated URLs of the nodes), LOCKSTEP_ACCESS_KEY_ID and
 LOCKSTEP_SECRET_ACCESS_KEY, or LOCKSTEP_SESSION_TOKEN instead of them, and LOCKSTEP_REGION, LOCKSTEP_CACERT,
 LOCKSTEP_CLIENT_CERT, LOCKSTEP_CLIENT_KEY and LOCKSTEP_ACCOUNT where they are needed.
 
-Exit status: 0 done, 1 refused or failed, 2 wrong use.`)
+Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.Example = `  lockstep dev
   lockstep key create --alias alias/app
   echo -n hello | lockstep encrypt alias/app | lockstep decrypt`

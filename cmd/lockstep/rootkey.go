@@ -12,7 +12,7 @@ import (
 
 func (a commands) operatorRootKey() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "root-access-key [SHARE...]", Short: "Make a new access key of the operator account's root, when the last one is lost", Args: someShares,
+		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key", Args: someShares,
 		Long: `Makes a new access key of the operator account's root with a threshold of the key shares, and no other
 identity. All access keys that the root had are deleted: one that is lost may have been found. The cluster has
 to be unsealed.

@@ -28,13 +28,16 @@ func newServerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server --config FILE",
 		Short: "Run one node",
-		Long: `Runs one node until it is interrupted. It serves the API for stop_delay longer, so that load balancers learn of it from the
-health check, and then closes in order; a second signal ends the wait.
+		Long: `Runs one node until it is interrupted. It then fails its health check but keeps serving for stop_delay, so
+that load balancers can move traffic away, and shuts down cleanly. A second signal skips the wait.
 
-Settings come from the YAML file, then from LOCKSTEP_* variables, then from flags; docs/configuration.md
-lists them. An unknown setting in the file is an error. --check validates the configuration and the certificates it
-names as the start does, says how a development node differs from a production one, and exits; it can be asked beside
-the running node. On SIGHUP the node opens its audit file again and looks whether its certificates were renewed.`,
+Settings come from the YAML file, then from LOCKSTEP_* variables, then from flags; docs/configuration.md lists
+them. An unknown setting in the file is an error.
+
+--check validates the configuration and certificates as at startup, reports how a development node differs
+from a production one, and exits. It is safe to run while the node is running.
+
+On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		Example: `  lockstep server --config /etc/lockstep/config.yaml
   lockstep server --config /etc/lockstep/config.yaml --check
   LOCKSTEP_LOG_LEVEL=debug lockstep server --config node.yaml --log-format json`,

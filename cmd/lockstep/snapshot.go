@@ -26,12 +26,12 @@ import (
 
 func (a commands) operatorSnapshot() *cobra.Command {
 	return cli.Group("snapshot", "Back the cluster up, and restore it",
-		`A snapshot is the whole state of the cluster in one file: keys, policies, identities and settings, as ciphertext. A threshold of the key
-shares that were valid when it was made opens it, on whatever machines. Without those shares it is worth nothing, so keep both,
-and apart from each other.
+		`A snapshot is one encrypted file with the cluster's keys, policies, identities and settings. You can restore
+it on any machines with a threshold of the key shares that were valid when it was taken. It is useless without
+them, so keep both, in separate places.
 
-Where a command reads a FILE it takes s3://BUCKET/PREFIX/FILE, too, with the store's address and credentials in the variables of AWS's own tools.
-Of a directory or s3://BUCKET/PREFIX it is the newest backup that a node made by schedule.`,
+Commands that read a FILE also accept s3://BUCKET/PREFIX/FILE, with the endpoint and credentials in the
+standard AWS variables. Given a directory or s3://BUCKET/PREFIX, they use the newest scheduled backup in it.`,
 		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotRelease())
 }
 
@@ -98,8 +98,8 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (*ba
 func (a commands) snapshotSave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "save FILE", Short: "Save the whole state of the cluster in a file, and verify it", Args: cli.Exactly("FILE"),
-		Long: `Saves every key, policy, identity and setting, as they are when the command begins; the cluster goes on meanwhile. The
-file is verified after it was written, and has its name only then. An existing file is never replaced.`,
+		Long: `Saves every key, policy, identity and setting as of the start of the command, while the cluster keeps serving.
+The file gets its final name only after it has been verified. An existing file is never replaced.`,
 		Example: "  lockstep operator snapshot save lockstep-2026-12-01.backup",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
@@ -133,8 +133,9 @@ func save(ctx context.Context, c *client.Client, file string) (s *snapshotAnswer
 
 func (a commands) snapshotInspect() *cobra.Command {
 	return &cobra.Command{
-		Use: "inspect FILE", Short: "Show what a backup says of itself", Args: cli.Exactly("FILE"),
-		Long:    "Shows of which cluster and time a backup is, and which key shares open it. It needs no cluster and no secret. 'verify' reads all of the file.",
+		Use: "inspect FILE", Short: "Show a backup's manifest", Args: cli.Exactly("FILE"),
+		Long: `Shows which cluster a backup is from, when it was taken, and which key shares open it. It needs no cluster and
+no secret. Use 'verify' to check the whole file.`,
 		Example: "  lockstep operator snapshot inspect lockstep-2026-12-01.backup",
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.showSnapshot(cmd.Context(), args[0], false) },
 	}
@@ -142,9 +143,9 @@ func (a commands) snapshotInspect() *cobra.Command {
 
 func (a commands) snapshotVerify() *cobra.Command {
 	return &cobra.Command{
-		Use: "verify FILE", Short: "Check that a backup is whole", Args: cli.Exactly("FILE"),
-		Long: `Reads all of a backup and checks it, down to every record. It needs no cluster and no secret. Whether the shares open
-it, 'restore --drill' tells.`,
+		Use: "verify FILE", Short: "Check a backup's integrity", Args: cli.Exactly("FILE"),
+		Long: `Reads a backup and checks every record. It needs no cluster and no secret. To test that your shares open it,
+use 'restore --drill'.`,
 		Example: "  lockstep operator snapshot verify lockstep-2026-12-01.backup",
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.showSnapshot(cmd.Context(), args[0], true) },
 	}
@@ -162,15 +163,16 @@ func (a commands) snapshotRestore() *cobra.Command {
 	var r kms.RestoreSnapshotRequest
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Put a backup in the place of the cluster's state", Args: cli.Exactly("FILE"),
-		Long: `Restores a backup into a fresh cluster, which needs no 'init' before, or into the cluster that it was made of. It asks for a threshold of the
-key shares that were valid when the backup was made (hidden prompts, or lines of standard input), verifies everything, and only then replaces
-the state, on all nodes at once. The nodes are sealed then: unseal them with the same shares.
+		Use: "restore FILE", Short: "Replace the cluster's state with a backup", Args: cli.Exactly("FILE"),
+		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run 'init' first). It reads a
+threshold of the key shares that were valid at the time of the backup, from hidden prompts or standard input.
+It verifies everything, then replaces the state on all nodes at once. Afterwards, unseal the nodes with the
+same shares.
 
 What was changed since the backup is undone. If that brings back keys or rights that were taken away, the command lists them and asks.
 Rotations and deletions whose date has passed wait until 'lockstep operator snapshot release'.
 
-From another machine than the node's own a fresh cluster asks for the init_token of its configuration (LOCKSTEP_INIT_TOKEN or --init-token).`,
+To restore a fresh cluster from another machine, pass its init_token (LOCKSTEP_INIT_TOKEN or --init-token).`,
 		Example: `  lockstep operator snapshot restore lockstep-2026-12-01.backup
   lockstep operator snapshot restore lockstep-2026-12-01.backup --drill < shares.txt`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -200,7 +202,7 @@ From another machine than the node's own a fresh cluster asks for the init_token
 	}
 	f := cmd.Flags()
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
-	f.BoolVar(&yes, "yes", false, "do not ask, also when rights come back that were taken away")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, even if revoked permissions would come back")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
 	return cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot")
 }
@@ -303,9 +305,10 @@ func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r
 
 func (a commands) snapshotRelease() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "release", Short: "Let what is due go on after a restore", Args: cobra.NoArgs,
-		Long: `After a restore the cluster rotates and deletes no key by itself: what is due in the restored state may have been cancelled since. Look at the
-keys that are to be deleted ('lockstep key list'), cancel what was cancelled, and then run this command.`,
+		Use: "release", Short: "Resume scheduled rotations and deletions after a restore", Args: cobra.NoArgs,
+		Long: `After a restore, scheduled rotations and deletions are paused, because you may have cancelled some since the
+backup. Review the keys pending deletion ('lockstep key list'), cancel those deletions again, then run this
+command.`,
 		Example: "  lockstep operator snapshot release",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()

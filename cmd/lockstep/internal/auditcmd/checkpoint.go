@@ -16,8 +16,8 @@ func (c commands) checkpoint() *cobra.Command {
 		Use: "checkpoint", Short: "Show the latest signed head of each node's audit trail", Args: cobra.NoArgs,
 		Long: `Show the latest signed head of each node's audit trail that the cluster has in its replicated state.
 
-Keep the output of '-o json' where those who can write the audit files cannot: 'lockstep audit verify' holds the files against it,
-and so finds what was cut off at the end or rewritten as a whole.`,
+Store the output of '-o json' out of reach of anyone who can write the audit files. 'lockstep audit verify'
+compares the files with it to detect a truncated or rewritten trail.`,
 		Example: "  lockstep audit checkpoint\n  lockstep audit checkpoint -o json > checkpoint.json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			call := func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) (*kms.AuditCheckpointAnswer, error) {

@@ -57,10 +57,10 @@ func (c commands) report() *cobra.Command {
 	f := &filters{now: c.now}
 	cmd := &cobra.Command{
 		Use: "report KEY", Short: "Say who used a key, when, how often and from where", Args: cli.Exactly("KEY"),
-		Long: `Say who called operations on a key: when first and last, how often, how often they were refused, and from which addresses. The
-audit trails of all nodes are read. When that takes long, standard error shows how far it is.
+		Long: `Lists a key's callers, with first and last call, number of calls and refusals, and source addresses. It reads
+the audit trails of all nodes, and shows progress on standard error if that takes long.
 
-` + cli.KeyHelp + " The id or ARN of a key that was destroyed does as well.\n" + timeHelp,
+` + cli.KeyHelp + " The id or ARN of a key that was destroyed also works.\n" + timeHelp,
 		Example: "  lockstep audit report alias/payments\n  lockstep audit report alias/payments --since 2026-01-01 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.read(cmd); err != nil {

@@ -20,7 +20,7 @@ func (c commands) tail() *cobra.Command {
 	var lines int
 	var interval time.Duration
 	cmd := &cobra.Command{
-		Use: "tail", Short: "Show the newest records of the audit trail and go on with new ones", Args: cobra.NoArgs,
+		Use: "tail", Short: "Show the newest audit records and follow new ones", Args: cobra.NoArgs,
 		Long: `Show the newest records of the audit trail of all nodes, newest last, and then each new one, until it is interrupted. When a node does
 not answer, another one is asked; what a node recorded while it could not be asked is shown once it can. With -o json each record is one line.`,
 		Example: "  lockstep audit tail\n  lockstep audit tail --error access_denied --lines 0\n  lockstep audit tail --key alias/payments -o json",
@@ -40,8 +40,8 @@ not answer, another one is asked; what a node recorded while it could not be ask
 		},
 	}
 	f.define(cmd)
-	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "records to begin with")
-	cmd.Flags().DurationVar(&interval, "interval", time.Second, "between looks")
+	cmd.Flags().IntVarP(&lines, "lines", "n", 10, "number of past records to show first")
+	cmd.Flags().DurationVar(&interval, "interval", time.Second, "time between polls")
 	return cli.Calls(cmd, "LookupEvents")
 }
 

@@ -78,7 +78,7 @@ func (a *App) ClientFlags(cmd *cobra.Command) *cobra.Command {
 func (a *App) WriteFlags(cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&a.wait, "wait", "", "all: return when every node honours the change; none: do not wait for the others")
-	f.DurationVar(&a.waitTimeout, "wait-timeout", 0, "with --wait all: return after this long and say who is awaited")
+	f.DurationVar(&a.waitTimeout, "wait-timeout", 0, "with --wait all: return after this long and list the nodes still pending")
 	f.StringVar(&a.idempotencyKey, "idempotency-key", "", "repeating the command with the same key does not repeat the change")
 	Complete(cmd, "wait", []string{"all", "none"})
 	return cmd

@@ -88,7 +88,7 @@ type Page struct {
 // PageFlags gives a listing its flags.
 func PageFlags(cmd *cobra.Command, p Page) {
 	cmd.Flags().IntVar(p.Limit, "limit", 0, "show at most this many (default: all)")
-	cmd.Flags().StringVar(p.Marker, "marker", "", "go on where a listing with --limit ended")
+	cmd.Flags().StringVar(p.Marker, "marker", "", "continue a listing that --limit cut short")
 }
 
 // List reads every page, or one when a limit is given, and prints the entries. parts returns where an

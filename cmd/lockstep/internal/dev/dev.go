@@ -47,12 +47,12 @@ func Command() *cobra.Command {
 		Long: `Starts real 'lockstep server' processes on loopback, initializes and unseals them, prints what to
 paste next and runs until it is interrupted. Audit, lease, authorization and mutual TLS between the
 nodes are on as anywhere; what differs from production is that the API speaks plain HTTP on loopback
-and that the unseal shares lie in a file beside the data.
+and that the unseal shares are stored in a file next to the data.
 
 The nodes take the settings of the groups backup, limits, log and raft from the environment, such as LOCKSTEP_BACKUP_TO.
 
 With --data the cluster is kept: the next start with the same folder brings it back and unseals it.
-Without, everything lies in a temporary folder that is removed at the end.`,
+Otherwise it uses a temporary folder that is removed on exit.`,
 		Example: `  lockstep dev
   lockstep dev --data ./devdata --env-file ./devdata/env
   lockstep dev restart 0`,

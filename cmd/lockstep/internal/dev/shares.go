@@ -23,10 +23,10 @@ const sharePrefix = "lockstep1"
 func unsealCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unseal [SHARE...]",
-		Short: "Give the running dev cluster the key shares of a rekey, which it keeps for later starts",
-		Long: `Gives the running dev cluster a threshold of the key shares that a rekey has made. It unseals its nodes with them and keeps them
-in the place of the ones before. Without arguments they are read from standard input, which may be all that
-'lockstep operator rekey' printed.`,
+		Short: "Give the running dev cluster its new key shares after a rekey",
+		Long: `Gives the running dev cluster a threshold of the new key shares after a rekey. The cluster unseals its nodes
+with them and stores them for later starts. Without arguments, shares are read from standard input; you can
+pipe in the whole output of 'lockstep operator rekey'.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given := strings.Join(args, " ")
 			if len(args) == 0 {

@@ -12,9 +12,9 @@ import (
 
 func (a commands) accessKey() *cobra.Command {
 	return cli.Group("access-key", "Manage the access keys of users",
-		`An access key is the id and the secret with which a user signs requests. A user has two at most, so that one can
-replace the other: create the second, use it, deactivate the first, delete it. With --root instead of a user's
-name they are those of the account's root.`,
+		`An access key is the id and secret that a user signs requests with. A user can have two, to allow rotation:
+create the second, switch to it, then deactivate and delete the first. Use --root instead of a user name to
+manage the access keys of the account's root.`,
 		a.accessKeyCreate(), a.accessKeyList(),
 		a.accessKeyStatus("activate", "Make an access key usable again", kms.AccessKeyActive),
 		a.accessKeyStatus("deactivate", "Make an access key unusable until it is activated", kms.AccessKeyInactive),
@@ -93,7 +93,7 @@ func (a commands) accessKeyDelete() *cobra.Command {
 func (a commands) accessKeyLastUsed() *cobra.Command {
 	r := &kms.AccessKeyRequest{}
 	cmd := &cobra.Command{Use: "last-used ACCESS-KEY-ID", Short: "Say when an access key was last used",
-		Long:    "Says when an access key was last used, as far as the nodes that answer remember: they forget it when they stop.",
+		Long:    "Shows when an access key was last used. If a node is down or was killed, its last hour of uses may be missing.",
 		Example: "  lockstep access-key last-used AKIAIOSFODNN7EXAMPLE"}
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetAccessKeyLastUsed, (*client.Client).GetAccessKeyLastUsed), r, cli.Into(&r.AccessKeyID),
 		func(w io.Writer, answer *kms.AccessKeyLastUsedAnswer) {

@@ -29,7 +29,7 @@ type form struct {
 func formFlags(cmd *cobra.Command) *form {
 	f := &form{}
 	cmd.Flags().BoolVar(&f.export, "export", false, "print lines for eval instead of a table")
-	cmd.Flags().BoolVar(&f.process, "credential-process", false, "print what credential_process of AWS's clients reads")
+	cmd.Flags().BoolVar(&f.process, "credential-process", false, "print JSON for the credential_process setting of AWS clients")
 	cmd.MarkFlagsMutuallyExclusive("export", "credential-process")
 	return f
 }

@@ -13,12 +13,12 @@ import (
 )
 
 func (a commands) simulate() *cobra.Command {
-	return a.ask("simulate", "Say what would be decided, and by which policy",
+	return a.ask("simulate", "Show whether a request would be allowed, and by which policy",
 		"Says whether a principal may do something, and which policy decides that. Nothing is done.", verdictTable)
 }
 
 func (a commands) explain() *cobra.Command {
-	return a.ask("explain", "Say in sentences what would be decided, and why",
+	return a.ask("explain", "Explain why a request would be allowed or denied",
 		"Says in sentences what 'lockstep policy simulate' says in a table.", sentences)
 }
 
@@ -35,8 +35,8 @@ Statements that have no Sid are counted from 0.`,
   lockstep policy %s --principal arn:aws:iam::111122223333:role/shop --action kms:Decrypt --resource alias/app --context aws:SourceIp=10.0.0.1`, use, use)}
 	f := cmd.Flags()
 	f.StringVar(&r.PrincipalARN, "principal", "", "ARN of the user or role")
-	f.StringVar(&r.Action, "action", "", "what it would do, such as kms:Encrypt")
-	f.StringVar(&r.Resource, "resource", "", "with what: a key id, key ARN, alias or another ARN (default *)")
+	f.StringVar(&r.Action, "action", "", "action to test, such as kms:Encrypt")
+	f.StringVar(&r.Resource, "resource", "", "resource to test: a key id, key ARN, alias or another ARN (default *)")
 	f.StringArrayVar(&context, "context", nil, "condition key as NAME=VALUE; repeatable, also for another value of the same key")
 	_ = cmd.MarkFlagRequired("principal")
 	_ = cmd.MarkFlagRequired("action")
@@ -109,7 +109,7 @@ func (a commands) whoCan() *cobra.Command {
 	var others []string
 	cmd := &cobra.Command{Use: "who-can KEY ACTION", Short: "List who may do something with a key, and what allows it",
 		Long: `Lists the users and roles of the account that may do ACTION with a key, and what allows it. Principals of other
-accounts that the key policy names come last: whether they may is for their own policies to say, too.
+accounts that the key policy names come last: they also need permission from their own policies.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep who-can alias/app kms:Decrypt\n  lockstep who-can alias/app kms:ScheduleKeyDeletion -o json"}

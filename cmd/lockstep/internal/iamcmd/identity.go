@@ -128,7 +128,7 @@ func (a commands) erase(k *kind, condition string) *cobra.Command {
 func (a commands) tag(k *kind) *cobra.Command {
 	r := &kms.TagIdentityRequest{}
 	cmd := &cobra.Command{Use: "tag NAME TAG=VALUE...", Short: "Set tags of a " + k.noun, Args: cli.AtLeast("NAME", "TAG=VALUE"),
-		Long:    "Sets tags of a " + k.noun + "; one of the same name is replaced. Policies can depend on them.",
+		Long:    "Sets tags of a " + k.noun + "; an existing tag with the same name is replaced. Policies can depend on them.",
 		Example: fmt.Sprintf("  lockstep %s tag %s team=payments stage=test", k.noun, k.sample)}
 	return cli.Command(a.App, cmd, k.tag, r, func(args []string) (err error) {
 		r.Name = args[0]
@@ -139,8 +139,8 @@ func (a commands) tag(k *kind) *cobra.Command {
 
 func (a commands) untag(k *kind) *cobra.Command {
 	r := &kms.UntagIdentityRequest{}
-	cmd := &cobra.Command{Use: "untag NAME TAG...", Short: "Take tags off a " + k.noun, Args: cli.AtLeast("NAME", "TAG"),
-		Long:    "Takes tags off a " + k.noun + "; one that is not there is no error.",
+	cmd := &cobra.Command{Use: "untag NAME TAG...", Short: "Remove tags from a " + k.noun, Args: cli.AtLeast("NAME", "TAG"),
+		Long:    "Removes tags from a " + k.noun + "; missing tags are ignored.",
 		Example: fmt.Sprintf("  lockstep %s untag %s stage", k.noun, k.sample)}
 	return cli.Command(a.App, cmd, k.untag, r, func(args []string) error {
 		r.Name, r.TagKeys = args[0], args[1:]
@@ -163,7 +163,7 @@ func (a commands) boundaryPut(k *kind) *cobra.Command {
 
 func (a commands) boundaryDelete(k *kind) *cobra.Command {
 	r := &kms.IdentityRequest{}
-	cmd := &cobra.Command{Use: "delete NAME", Short: "Take the boundary off a " + k.noun,
+	cmd := &cobra.Command{Use: "delete NAME", Short: "Remove the permissions boundary from a " + k.noun,
 		Example: fmt.Sprintf("  lockstep %s boundary delete %s", k.noun, k.sample)}
 	return cli.Command(a.App, cmd, k.unbound, r, cli.Into(&r.Name), cli.Say(func() string { return r.Name + " has no boundary." }))
 }

@@ -26,7 +26,7 @@ func (a commands) lint() *cobra.Command {
 	var kind string
 	cmd := &cobra.Command{Use: "lint [FILE]", Short: "Check a policy without a node", Args: cli.AtMost("FILE"),
 		Long: `Checks the policy in FILE or on standard input without asking a node. Each problem is a line FILE:LINE:COLUMN: MESSAGE.
-An error is what a node refuses, too, and makes the exit status 1; a warning is what is probably not meant.`,
+Errors, which a node would also reject, give exit status 1. Warnings mark likely mistakes.`,
 		Example: "  lockstep policy lint policy.json\n  lockstep policy lint --kind key key-policy.json\n  lockstep policy lint --kind trust < trust.json",
 		RunE: func(_ *cobra.Command, args []string) error {
 			return a.check(optional(args, 0), kind)

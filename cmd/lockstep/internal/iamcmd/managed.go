@@ -15,10 +15,10 @@ const policySample = "arn:aws:iam::111122223333:policy/use-app"
 func (a commands) policy() *cobra.Command {
 	return cli.Group("policy", "Manage, check and explain policies",
 		`A managed policy is named by its ARN and can be attached to any number of users, groups and roles. It has up to five
-versions, one of which counts. The policies of keys are under 'lockstep key policy', those of one identity under
-'lockstep user policy' and alike.`,
+versions, one of which is in effect. The policies of keys are under 'lockstep key policy', those of one identity under
+'lockstep user policy' and its counterparts for groups and roles.`,
 		a.policyCreate(), a.policyGet(), a.policyList(), a.policyDelete(), a.policyTag(), a.policyUntag(), a.policyEntities(),
-		cli.Group("version", "Manage the versions of a managed policy", "A managed policy has up to five versions; the default one counts.",
+		cli.Group("version", "Manage the versions of a managed policy", "A managed policy has up to five versions; the default one is in effect.",
 			a.versionCreate(), a.versionGet(), a.versionList(), a.versionSetDefault(), a.versionDelete()),
 		a.lint(), a.simulate(), a.explain())
 }
@@ -70,7 +70,7 @@ func (a commands) policyList() *cobra.Command {
 func (a commands) policyDelete() *cobra.Command {
 	r := &kms.PolicyRequest{}
 	cmd := &cobra.Command{Use: "delete POLICY-ARN", Short: "Delete a managed policy",
-		Long:    "Deletes a managed policy with all of its versions. No identity may have it any more, as a policy or as a boundary.",
+		Long:    "Deletes a managed policy with all of its versions. It must not be attached or used as a boundary.",
 		Example: "  lockstep policy delete " + policySample}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeletePolicy, (*client.Client).DeletePolicy), r, cli.Into(&r.PolicyARN),
 		cli.Say(func() string { return r.PolicyARN + " is deleted." }))
@@ -89,7 +89,7 @@ func (a commands) policyTag() *cobra.Command {
 
 func (a commands) policyUntag() *cobra.Command {
 	r := &kms.UntagPolicyRequest{}
-	cmd := &cobra.Command{Use: "untag POLICY-ARN TAG...", Short: "Take tags off a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG"),
+	cmd := &cobra.Command{Use: "untag POLICY-ARN TAG...", Short: "Remove tags from a managed policy", Args: cli.AtLeast("POLICY-ARN", "TAG"),
 		Example: "  lockstep policy untag " + policySample + " team"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUntagPolicy, (*client.Client).UntagPolicy), r, func(args []string) error {
 		r.PolicyARN, r.TagKeys = args[0], args[1:]
@@ -125,10 +125,10 @@ func versionTable(w io.Writer, versions ...kms.PolicyVersionEntry) {
 
 func (a commands) versionCreate() *cobra.Command {
 	r := &kms.CreatePolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "create POLICY-ARN [FILE]", Short: "Give a managed policy another document", Args: cli.Between(1, 2, "POLICY-ARN", "FILE"),
+	cmd := &cobra.Command{Use: "create POLICY-ARN [FILE]", Short: "Create a new version of a managed policy", Args: cli.Between(1, 2, "POLICY-ARN", "FILE"),
 		Long:    "Makes a version of a managed policy from the JSON document in FILE or on standard input.",
 		Example: "  lockstep policy version create " + policySample + " policy.json --set-default --wait all"}
-	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the version that counts")
+	cmd.Flags().BoolVar(&r.SetAsDefault, "set-default", false, "make it the default version")
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpCreatePolicyVersion, (*client.Client).CreatePolicyVersion), r, func(args []string) (err error) {
 		r.PolicyARN = args[0]
 		r.PolicyDocument, err = a.Document(optional(args, 1))
@@ -156,7 +156,7 @@ func (a commands) versionList() *cobra.Command {
 
 func (a commands) versionSetDefault() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "set-default POLICY-ARN VERSION", Short: "Make a version the one that counts",
+	cmd := &cobra.Command{Use: "set-default POLICY-ARN VERSION", Short: "Set the default version",
 		Example: "  lockstep policy version set-default " + policySample + " v1 --wait all"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpSetDefaultPolicyVersion, (*client.Client).SetDefaultPolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
 		cli.Say(func() string { return r.VersionID + " of " + r.PolicyARN + " counts." }))
@@ -164,7 +164,7 @@ func (a commands) versionSetDefault() *cobra.Command {
 
 func (a commands) versionDelete() *cobra.Command {
 	r := &kms.PolicyVersionRequest{}
-	cmd := &cobra.Command{Use: "delete POLICY-ARN VERSION", Short: "Delete a version that does not count",
+	cmd := &cobra.Command{Use: "delete POLICY-ARN VERSION", Short: "Delete a version other than the default",
 		Example: "  lockstep policy version delete " + policySample + " v1"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeletePolicyVersion, (*client.Client).DeletePolicyVersion), r, cli.Into(&r.PolicyARN, &r.VersionID),
 		cli.Say(func() string { return r.VersionID + " of " + r.PolicyARN + " is deleted." }))

@@ -19,7 +19,7 @@ policies name the issuer: 'lockstep assume-role --web-identity-token-file'. PROV
 "https://".`,
 		a.oidcCreate(), a.oidcGet(), a.oidcList(), a.oidcUpdate(), a.oidcDelete(),
 		a.clientID("add-client-id", "Accept another audience in an issuer's tokens", " is accepted by ", cli.Answerless(kms.OpAddClientIDToOIDCProvider, (*client.Client).AddClientIDToOpenIDConnectProvider)),
-		a.clientID("remove-client-id", "Accept an audience in an issuer's tokens no more", " is not accepted by ", cli.Answerless(kms.OpRemoveClientIDFromOIDCProvider, (*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
+		a.clientID("remove-client-id", "Stop accepting an audience in an issuer's tokens", " is not accepted by ", cli.Answerless(kms.OpRemoveClientIDFromOIDCProvider, (*client.Client).RemoveClientIDFromOpenIDConnectProvider)),
 		a.oidcThumbprints(), a.oidcTag(), a.oidcUntag())
 }
 
@@ -83,8 +83,8 @@ func (a commands) oidcUpdate() *cobra.Command {
 	r := &kms.UpdateOIDCProviderRequest{}
 	var ca, keys string
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace an issuer's keys or the CA of its TLS certificate",
-		Long: `Replaces what is given and keeps the rest. Logins go on meanwhile. Give the old and the new keys in one file until the last token
-of the old ones has ended. It takes the rights to delete and to create the provider, too.`,
+		Long: `Replaces the settings you specify, without interrupting logins. Keep the old and new keys in one file until
+the last token signed with an old key has expired. Also requires permission to delete and create the provider.`,
 		Example: `  lockstep oidc-provider update offline.internal --jwks-file jwks.json
   lockstep oidc-provider update k8s.internal --ca-file ca.pem
   lockstep oidc-provider update offline.internal --jwks-file=`}
@@ -112,7 +112,7 @@ func (a commands) changed(cmd *cobra.Command, flag, file string) (*string, error
 
 func (a commands) oidcDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
-	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Trust an issuer no more", Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
+	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting an issuer", Example: "  lockstep oidc-provider delete token.actions.example --wait all"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeleteOIDCProvider, (*client.Client).DeleteOpenIDConnectProvider), r, cli.Into(&r.Provider),
 		cli.Say(func() string { return r.Provider + " is deleted." }))
 }
@@ -125,7 +125,7 @@ func (a commands) clientID(use, short, is string, m cli.Operation[kms.ClientIDRe
 
 func (a commands) oidcThumbprints() *cobra.Command {
 	r := &kms.UpdateThumbprintRequest{}
-	cmd := &cobra.Command{Use: "set-thumbprints PROVIDER THUMBPRINT...", Short: "Replace the thumbprints kept of an issuer", Args: cli.AtLeast("PROVIDER", "THUMBPRINT"),
+	cmd := &cobra.Command{Use: "set-thumbprints PROVIDER THUMBPRINT...", Short: "Replace an issuer's stored thumbprints", Args: cli.AtLeast("PROVIDER", "THUMBPRINT"),
 		Long:    "Replaces the thumbprints that are kept for tools that compare them. They do not decide whether an issuer's certificate is trusted.",
 		Example: "  lockstep oidc-provider set-thumbprints token.actions.example 990f4193972f2becf12ddeda5237f9c952f20d9e"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUpdateOIDCThumbprint, (*client.Client).UpdateOpenIDConnectProviderThumbprint), r, func(args []string) error {
@@ -147,7 +147,7 @@ func (a commands) oidcTag() *cobra.Command {
 
 func (a commands) oidcUntag() *cobra.Command {
 	r := &kms.UntagProviderRequest{}
-	cmd := &cobra.Command{Use: "untag PROVIDER TAG...", Short: "Take tags off an issuer", Args: cli.AtLeast("PROVIDER", "TAG"),
+	cmd := &cobra.Command{Use: "untag PROVIDER TAG...", Short: "Remove tags from an issuer", Args: cli.AtLeast("PROVIDER", "TAG"),
 		Example: "  lockstep oidc-provider untag token.actions.example team"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUntagOIDCProvider, (*client.Client).UntagOpenIDConnectProvider), r, func(args []string) error {
 		r.Provider, r.TagKeys = args[0], args[1:]
@@ -180,7 +180,7 @@ func (a commands) anchorCreate() *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "Trust a certificate authority",
 		Long: `Trusts the client certificates of a certificate authority. Each --map says which role a certificate assumes:
 role=ROLE and at least one of cn=, ou=, dns=, uri= and email=, all of which must match; * stands for any characters.
-The first mapping that matches counts. A value with a comma is quoted: 'role=shop,"cn=Doe, Ann"'.`,
+The first matching mapping wins. A value with a comma is quoted: 'role=shop,"cn=Doe, Ann"'.`,
 		Example: `  lockstep trust-anchor create office --ca-file ca.pem --map role=shop,cn=shop-*
   lockstep trust-anchor create mesh --ca-file ca.pem --map role=shop,uri=spiffe://example/shop --map role=other,ou=others`}
 	f := cmd.Flags()
@@ -203,15 +203,15 @@ func (a commands) anchorUpdate() *cobra.Command {
 	var ca string
 	var mappings []string
 	cmd := &cobra.Command{Use: "update PROVIDER", Short: "Replace a trust anchor's authorities or its mappings",
-		Long: `Replaces what is given, as a whole, and keeps the rest. Logins go on meanwhile. Let the file hold the old and the new authority, which may
-have one name, until the clients have certificates of the new one. --map is that of 'trust-anchor create'.
-It takes the rights to delete and to create the trust anchor, too.
+		Long: `Replaces the CA certificates, the mappings or both, without interrupting logins. To rotate a CA, put the old
+and new certificates in one file (they may share a name) until all clients have switched. --map works as in
+'trust-anchor create'. Also requires permission to delete and create the trust anchor.
 
-Credentials that certificates got before by AssumeRole live on: 'role revoke-sessions' of the mapped roles ends them.`,
+Credentials already issued by AssumeRole stay valid; 'role revoke-sessions' on the mapped roles ends them.`,
 		Example: `  lockstep trust-anchor update office --ca-file old-and-new.pem
   lockstep trust-anchor update office --map role=shop,cn=shop-* --map role=till,ou=tills`}
 	cmd.Flags().StringVar(&ca, "ca-file", "", "PEM file of the authority's certificates")
-	cmd.Flags().StringArrayVar(&mappings, "map", nil, "role=ROLE,cn=...,ou=...,dns=...,uri=...,email=..., repeatable: all that there are to be")
+	cmd.Flags().StringArrayVar(&mappings, "map", nil, "role=ROLE,cn=...,ou=...,dns=...,uri=...,email=..., repeatable; replaces all existing mappings")
 	cmd.MarkFlagsOneRequired("ca-file", "map")
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateTrustAnchor, (*client.Client).UpdateTrustAnchor), r, func(args []string) (err error) {
 		r.Provider = args[0]
@@ -299,8 +299,9 @@ func (a commands) anchorList() *cobra.Command {
 
 func (a commands) anchorDelete() *cobra.Command {
 	r := &kms.ProviderRequest{}
-	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Trust a certificate authority no more",
-		Long:    "Refuses certificates from now on. Credentials that they got before by AssumeRole live on: 'role revoke-sessions' of the mapped roles ends them.",
+	cmd := &cobra.Command{Use: "delete PROVIDER", Short: "Stop trusting a certificate authority",
+		Long: `Stops accepting the anchor's certificates. Credentials already issued by AssumeRole stay valid until you run
+'role revoke-sessions' on the mapped roles, or they expire.`,
 		Example: "  lockstep trust-anchor delete office --wait all"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpDeleteTrustAnchor, (*client.Client).DeleteTrustAnchor), r, cli.Into(&r.Provider),
 		cli.Say(func() string { return r.Provider + " is deleted." }))

@@ -14,7 +14,7 @@ import (
 func (a commands) role() *cobra.Command {
 	k := roles()
 	return cli.Group("role", "Manage roles, their trust and their policies",
-		"A role has no access keys. Whoever its trust policy names can assume it ('lockstep assume-role') and gets\ncredentials that end by themselves.",
+		"A role has no access keys. Whoever its trust policy names can assume it ('lockstep assume-role') and gets\ntemporary credentials.",
 		a.roleCreate(),
 		getOne(a, k, cli.Answering(kms.OpGetRole, (*client.Client).GetRole), func(answer *kms.RoleAnswer) *kms.IdentityEntry { return &answer.Role }),
 		listAll(a, k, cli.Answering(kms.OpListRoles, (*client.Client).ListRoles), func(all *kms.ListRolesAnswer) (*[]kms.IdentityEntry, *string) {
@@ -88,7 +88,7 @@ func (a commands) roleTrust() *cobra.Command {
 	r := &kms.UpdateAssumeRolePolicyRequest{}
 	cmd := &cobra.Command{Use: "trust NAME [FILE]", Short: "Replace a role's trust policy", Args: cli.Between(1, 2, "NAME", "FILE"),
 		Long: `Replaces a role's trust policy, which says who may assume it, by the JSON document in FILE or on standard input.
-Sessions that exist go on; 'lockstep role revoke-sessions' ends them.`,
+Existing sessions stay valid; 'lockstep role revoke-sessions' ends them.`,
 		Example: "  lockstep role trust shop trust.json --wait all\n  lockstep role trust shop < trust.json"}
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpUpdateAssumeRolePolicy, (*client.Client).UpdateAssumeRolePolicy), r, func(args []string) (err error) {
 		r.Name = args[0]
@@ -101,7 +101,7 @@ func (a commands) revokeSessions() *cobra.Command {
 	r := &kms.RevokeSessionsRequest{}
 	var before string
 	cmd := &cobra.Command{Use: "revoke-sessions NAME", Short: "Revoke the sessions of a role",
-		Long:    "Revokes all sessions of a role that there are, or those that were issued before a time. The role can be assumed anew.",
+		Long:    "Revokes all existing sessions of a role, or those issued before a given time. The role can still be assumed.",
 		Example: "  lockstep role revoke-sessions shop --wait all\n  lockstep role revoke-sessions shop --before 2027-01-31T12:00:00Z"}
 	cmd.Flags().StringVar(&before, "before", "", "only sessions issued before this time, such as 2027-01-31T12:00:00Z")
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpRevokeSessions, (*client.Client).RevokeSessions), r, func(args []string) error {

@@ -23,8 +23,8 @@ type assume struct {
 
 func (a commands) assumeRole() *cobra.Command {
 	o := &assume{}
-	cmd := &cobra.Command{Use: "assume-role ROLE-ARN", Short: "Get the credentials of a session of a role", Args: cli.Exactly("ROLE-ARN"),
-		Long: `Gets credentials of a role, which end by themselves. The role's trust policy must allow you to assume it. Without an identity of
+	cmd := &cobra.Command{Use: "assume-role ROLE-ARN", Short: "Get temporary credentials for a role", Args: cli.Exactly("ROLE-ARN"),
+		Long: `Gets temporary credentials for a role. The role's trust policy must allow you to assume it. Without an identity of
 your own, use the token of an OpenID Connect issuer (--web-identity-token-file). With a client certificate you get the role that
 the certificate is mapped to, and the session has the certificate's serial number as its name.
 
@@ -47,7 +47,7 @@ credential_process = lockstep assume-role ROLE-ARN --session-name NAME --credent
 	f.StringVar(&o.policyFile, "policy-file", "", "JSON file with a session policy, - for standard input")
 	f.StringArrayVar(&o.r.PolicyARNs, "policy-arn", nil, "managed policy as session policy, repeatable")
 	tagVar(cmd, &o.r.Tags)
-	f.StringArrayVar(&o.r.TransitiveTagKeys, "transitive-tag", nil, "key of a --tag that sessions inherit which this one asks for, repeatable")
+	f.StringArrayVar(&o.r.TransitiveTagKeys, "transitive-tag", nil, "key of a --tag that chained sessions inherit, repeatable")
 	f.StringVar(&o.r.ExternalID, "external-id", "", "the external id that the trust policy asks for")
 	f.StringVar(&o.tokenFile, "web-identity-token-file", "", "file with the token of an OpenID Connect issuer, - for standard input")
 	o.form = formFlags(cmd)
@@ -61,9 +61,9 @@ func (a commands) getSessionToken() *cobra.Command {
 	r := &kms.GetSessionTokenRequest{}
 	var duration time.Duration
 	var f *form
-	cmd := &cobra.Command{Use: "get-session-token", Short: "Get credentials of your own that end by themselves", Args: cli.Exactly(),
-		Long: `Gets credentials that have your own rights and end by themselves, so that the secret of your access key can stay at home. With
-them you cannot manage identities. They end early when the access key or its user is disabled or deleted.`,
+	cmd := &cobra.Command{Use: "get-session-token", Short: "Get temporary credentials with your own permissions", Args: cli.Exactly(),
+		Long: `Gets temporary credentials with your own permissions, so that you need not hand out your access key. They
+cannot manage identities. They expire early if the access key or its user is disabled or deleted.`,
 		Example: `  lockstep get-session-token --duration 1h --export > session.env`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if r.DurationSeconds, err = seconds(cmd, "duration", duration); err != nil {
@@ -76,7 +76,7 @@ them you cannot manage identities. They end early when the access key or its use
 			})
 		},
 	}
-	cmd.Flags().DurationVar(&duration, "duration", 0, "how long it lasts, from 15m to 36h (default 12h); of a root 1h at most")
+	cmd.Flags().DurationVar(&duration, "duration", 0, "how long it lasts, from 15m to 36h (default 12h); at most 1h for a root")
 	f = formFlags(cmd)
 	return cli.Calls(cmd, kms.OpGetSessionToken.Name)
 }

@@ -13,7 +13,7 @@ import (
 func (a commands) user() *cobra.Command {
 	k := users()
 	return cli.Group("user", "Manage users and their policies",
-		"A user is someone or something of an account with access keys of its own ('lockstep access-key'). It may do only what\npolicies allow.",
+		"A user is a person or application with its own access keys ('lockstep access-key'). It may do only what\npolicies allow.",
 		a.userCreate(),
 		getOne(a, k, cli.Answering(kms.OpGetUser, (*client.Client).GetUser), func(answer *kms.UserAnswer) *kms.IdentityEntry { return &answer.User }),
 		listAll(a, k, cli.Answering(kms.OpListUsers, (*client.Client).ListUsers), func(all *kms.ListUsersAnswer) (*[]kms.IdentityEntry, *string) {
@@ -32,7 +32,7 @@ func tagVar(cmd *cobra.Command, tags *map[string]string) {
 }
 
 func boundaryVar(cmd *cobra.Command, boundary *string) {
-	cmd.Flags().StringVar(boundary, "boundary", "", "ARN of the managed policy that bounds it")
+	cmd.Flags().StringVar(boundary, "boundary", "", "ARN of the managed policy to use as its permissions boundary")
 }
 
 func (a commands) userCreate() *cobra.Command {
@@ -56,14 +56,14 @@ func (a commands) userGroups() *cobra.Command {
 
 func (a commands) group() *cobra.Command {
 	k := groups()
-	return cli.Group("group", "Manage groups of users and their policies", "The policies of a group are those of all of its users.",
+	return cli.Group("group", "Manage groups of users and their policies", "A group's policies apply to all of its users.",
 		a.groupCreate(), a.groupGet(),
 		listAll(a, k, cli.Answering(kms.OpListGroups, (*client.Client).ListGroups), func(all *kms.ListGroupsAnswer) (*[]kms.IdentityEntry, *string) {
 			return &all.Groups, &all.NextMarker
 		}),
 		a.erase(k, "It must have no users and policies any more."),
-		a.member("add-user", "Put a user into a group", " is in ", cli.Answerless(kms.OpAddUserToGroup, (*client.Client).AddUserToGroup)),
-		a.member("remove-user", "Take a user out of a group", " is not in ", cli.Answerless(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup)),
+		a.member("add-user", "Add a user to a group", " is in ", cli.Answerless(kms.OpAddUserToGroup, (*client.Client).AddUserToGroup)),
+		a.member("remove-user", "Remove a user from a group", " is not in ", cli.Answerless(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup)),
 		a.policies(k))
 }
 

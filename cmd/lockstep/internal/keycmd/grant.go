@@ -12,7 +12,7 @@ import (
 )
 
 func (a commands) grant() *cobra.Command {
-	return cli.Group("grant", "Let principals use a key, beside its policy",
+	return cli.Group("grant", "Manage grants, which give access in addition to a key's policy",
 		"A grant lets one principal do some operations with one key until it is retired or revoked.\n\n"+cli.KeyHelp,
 		a.grantCreate(), a.grantList(), a.grantListRetirable(), a.grantRetire(), a.grantRevoke())
 }
@@ -93,7 +93,7 @@ func (a commands) grantList() *cobra.Command {
 func (a commands) grantListRetirable() *cobra.Command {
 	r := &kms.ListRetirableGrantsRequest{}
 	cmd := &cobra.Command{Use: "list-retirable PRINCIPAL", Short: "List the grants that a principal may retire",
-		Long:    "Lists the grants that name PRINCIPAL, an ARN, as who may retire them.",
+		Long:    "Lists the grants that name PRINCIPAL, an ARN, as their retiring principal.",
 		Example: "  lockstep grant list-retirable arn:aws:iam::111122223333:user/ann"}
 	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListRetirableGrants, (*client.Client).ListRetirableGrants), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
 		cli.Into(&r.RetiringPrincipal), grantParts, grantTable)
@@ -125,7 +125,7 @@ func (a commands) grantRetire() *cobra.Command {
 func (a commands) grantRevoke() *cobra.Command {
 	r := &kms.RevokeGrantRequest{}
 	cmd := &cobra.Command{Use: "revoke KEY GRANT-ID", Short: "End a grant of a key",
-		Long:    "Ends a grant of a key. This takes the right to kms:RevokeGrant; see 'lockstep grant retire' for the others.\n\n" + cli.KeyHelp,
+		Long:    "Ends a grant of a key. Requires kms:RevokeGrant. Grantees and retiring principals use 'lockstep grant retire'.\n\n" + cli.KeyHelp,
 		Example: "  lockstep grant revoke alias/app 5f0e... --wait all"}
 	cli.DryRunVar(cmd, &r.DryRun)
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpRevokeGrant, (*client.Client).RevokeGrant), r, cli.Into(&r.KeyID, &r.GrantID),

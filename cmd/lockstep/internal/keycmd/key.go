@@ -34,7 +34,7 @@ func (a commands) key() *cobra.Command {
 		a.oneKey("enable", "Enable a key", cli.Answering(kms.OpEnableKey, (*client.Client).EnableKey)),
 		a.oneKey("disable", "Disable a key: it does no cryptography until it is enabled", cli.Answering(kms.OpDisableKey, (*client.Client).DisableKey)),
 		a.scheduleDeletion(),
-		a.oneKey("cancel-deletion", "Keep a key that was to be deleted; it is disabled then", cli.Answering(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
+		a.oneKey("cancel-deletion", "Cancel a scheduled deletion, leaving the key disabled", cli.Answering(kms.OpCancelKeyDeletion, (*client.Client).CancelKeyDeletion)),
 		a.policy(), a.tags(),
 		a.oneKey("rotate", "Give a key new material now; older ciphertexts stay readable", cli.Answering(kms.OpRotateKeyOnDemand, (*client.Client).RotateKeyOnDemand)),
 		a.rotation(), a.publicKey(),
@@ -66,14 +66,14 @@ func (a commands) create() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.AliasName, "alias", "", "alias (alias/NAME) that the key gets; where that cannot be made, neither is the key")
+	f.StringVar(&r.AliasName, "alias", "", "alias (alias/NAME) for the key; if the alias cannot be created, the key is not created either")
 	f.StringVar(&r.Description, "description", "", "what the key is for")
 	cli.WordVar(cmd, &r.KeySpec, "key-spec", kms.KeySpecs, "type of key material (default SYMMETRIC_DEFAULT)")
 	cli.WordVar(cmd, &r.KeyUsage, "key-usage", kms.KeyUsages, "what the key is for (default ENCRYPT_DECRYPT, for symmetric keys)")
 	cli.WordVar(cmd, &r.Origin, "origin", kms.Origins, "where the material comes from (default AWS_KMS: made by the node; EXTERNAL: imported)")
 	f.BoolVar(&r.MultiRegion, "multi-region", false, "make a multi-Region primary key")
 	f.StringToStringVar(&r.Tags, "tag", nil, "tag as NAME=VALUE, repeatable")
-	f.StringVar(&policyFile, "policy", "", "JSON file with the key policy (default: the account decides)")
+	f.StringVar(&policyFile, "policy", "", "JSON file with the key policy (default: defer to the account's identity policies)")
 	lockoutFlag(cmd, &r.BypassPolicyLockoutSafetyCheck)
 	return cli.Calls(a.WriteFlags(cmd), "CreateKey")
 }
@@ -182,9 +182,9 @@ func (a commands) updateDescription() *cobra.Command {
 func (a commands) scheduleDeletion() *cobra.Command {
 	var window int
 	cmd := &cobra.Command{
-		Use: "schedule-deletion KEY", Short: "Have a key destroyed after a waiting time", Args: cli.Exactly("KEY"),
-		Long: `Has a key destroyed after 7 to 30 days. What it has encrypted is lost then. Until that day the key does nothing, and
-'lockstep key cancel-deletion' keeps it. The answer says who has used the key lately.
+		Use: "schedule-deletion KEY", Short: "Schedule a key's deletion after a waiting period", Args: cli.Exactly("KEY"),
+		Long: `Schedules a key's deletion in 7 to 30 days. After that, its ciphertexts can never be decrypted. Until then the
+key is unusable, and 'lockstep key cancel-deletion' can still save it. The output lists its recent users.
 
 ` + cli.KeyHelp,
 		Example: "  lockstep key schedule-deletion alias/app\n  lockstep key schedule-deletion alias/app --days 7 --wait all",
@@ -225,7 +225,7 @@ and material, and a policy and tags of its own.
 	f := cmd.Flags()
 	f.StringVar(&r.Description, "description", "", "what the replica is for")
 	f.StringToStringVar(&r.Tags, "tag", nil, "tag as NAME=VALUE, repeatable")
-	f.StringVar(&policyFile, "policy", "", "JSON file with the replica's policy (default: the account decides)")
+	f.StringVar(&policyFile, "policy", "", "JSON file with the replica's policy (default: defer to the account's identity policies)")
 	lockoutFlag(cmd, &r.BypassPolicyLockoutSafetyCheck)
 	return cli.Calls(a.WriteFlags(cmd), "ReplicateKey")
 }

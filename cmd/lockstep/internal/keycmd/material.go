@@ -38,7 +38,7 @@ func (o *importFlags) add(cmd *cobra.Command) {
 	f.StringVar(&o.kind, "type", "", "NEW for the next rotation's material, EXISTING to bring back what the key had (default: the cluster decides)")
 	cli.Complete(cmd, "type", []string{"NEW", "EXISTING"})
 	f.StringVar(&o.request.KeyMaterialDescription, "description", "", "what the material is")
-	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: id of the material that it must be")
+	f.StringVar(&o.request.KeyMaterialID, "material-id", "", "with --type EXISTING: id that the material must match")
 }
 
 func (o *importFlags) finish(key string, now time.Time) error {
@@ -91,8 +91,8 @@ func (a commands) importMaterial() *cobra.Command {
 the bytes of a symmetric key (32 of them for SYMMETRIC_DEFAULT), or a private key in PEM or PKCS #8; "-"
 is standard input. Keep the material: if it expires or is deleted, only you can bring it back.
 
-Where the material lies on a machine without a network, 'lockstep key import-parameters' and
-'lockstep key import-material' are the two steps of it.
+If the material is on an offline machine, use 'lockstep key import-parameters' and
+'lockstep key import-material' instead.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep key import alias/ours --material ours.bin
@@ -138,7 +138,7 @@ func (a commands) importParameters() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import-parameters KEY --public-key FILE --token FILE", Short: "First step of an import by hand: write wrapping key and token to files", Args: cli.Exactly("KEY"),
 		Long: `Writes the wrapping key and the import token that belongs to it to files. Wrap the material with the key
-where it lies, then import it with 'lockstep key import-material', within 24 hours.
+on the machine that holds it, then import it with 'lockstep key import-material', within 24 hours.
 
 ` + cli.KeyHelp,
 		Example: `  lockstep key import-parameters alias/ours --public-key wrap.pem --token token --wrapping-algorithm RSAES_OAEP_SHA_256

@@ -78,7 +78,7 @@ func (a commands) policyList() *cobra.Command {
 }
 
 func (a commands) tags() *cobra.Command {
-	return cli.Group("tags", "List, set and remove a key's tags; find keys by theirs", cli.KeyHelp+" Who may use a key can depend on its tags.",
+	return cli.Group("tags", "List, set and remove a key's tags; find keys by tag", cli.KeyHelp+" Who may use a key can depend on its tags.",
 		a.tagsList(), a.tagsAdd(), a.tagsRemove(), a.tagsFind())
 }
 
@@ -145,7 +145,7 @@ func (a commands) tagsList() *cobra.Command {
 func (a commands) tagsAdd() *cobra.Command {
 	r := &kms.TagResourceRequest{}
 	cmd := &cobra.Command{Use: "add KEY NAME=VALUE...", Short: "Set tags of a key", Args: cli.AtLeast("KEY", "NAME=VALUE"),
-		Long:    "Sets tags of a key; one of the same name is replaced.\n\n" + cli.KeyHelp,
+		Long:    "Sets tags of a key; an existing tag with the same name is replaced.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key tags add alias/app team=payments stage=test"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpTagResource, (*client.Client).TagResource), r, func(args []string) (err error) {
 		r.KeyID = args[0]
@@ -156,8 +156,8 @@ func (a commands) tagsAdd() *cobra.Command {
 
 func (a commands) tagsRemove() *cobra.Command {
 	r := &kms.UntagResourceRequest{}
-	cmd := &cobra.Command{Use: "remove KEY NAME...", Short: "Take tags off a key", Args: cli.AtLeast("KEY", "NAME"),
-		Long:    "Takes tags off a key; a name that is not there is no error.\n\n" + cli.KeyHelp,
+	cmd := &cobra.Command{Use: "remove KEY NAME...", Short: "Remove tags from a key", Args: cli.AtLeast("KEY", "NAME"),
+		Long:    "Removes tags from a key; missing tags are ignored.\n\n" + cli.KeyHelp,
 		Example: "  lockstep key tags remove alias/app stage"}
 	return cli.Command(a.App, cmd, cli.Answerless(kms.OpUntagResource, (*client.Client).UntagResource), r, func(args []string) error {
 		r.KeyID, r.TagKeys = args[0], args[1:]

@@ -45,7 +45,7 @@ func (a commands) rotationDisable() *cobra.Command {
 
 func (a commands) rotationStatus() *cobra.Command {
 	r := &kms.KeyRequest{}
-	cmd := &cobra.Command{Use: "status KEY", Short: "Say how a key is rotated", Example: "  lockstep key rotation status alias/app"}
+	cmd := &cobra.Command{Use: "status KEY", Short: "Show a key's rotation settings", Example: "  lockstep key rotation status alias/app"}
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpGetKeyRotationStatus, (*client.Client).GetKeyRotationStatus), r, cli.Into(&r.KeyID), describeRotation)
 }
 
@@ -54,7 +54,7 @@ func (a commands) rotationList() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{Use: "list KEY", Short: "List a key's rotations",
 		Example: "  lockstep key rotation list alias/app\n  lockstep key rotation list alias/app --all-material -o json"}
-	cmd.Flags().BoolVar(&all, "all-material", false, "list every material, also the first one and what waits for a rotation")
+	cmd.Flags().BoolVar(&all, "all-material", false, "also list the initial material and material pending rotation")
 	return cli.Listing(a.App, cmd, cli.Answering(kms.OpListKeyRotations, (*client.Client).ListKeyRotations), r, cli.Page{Limit: &r.Limit, Marker: &r.Marker},
 		func(args []string) error {
 			r.KeyID = args[0]

@@ -13,11 +13,11 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-const storeHelp = `This release serves no key stores outside the cluster. The commands are those of AWS KMS: the cluster checks what is
-asked and who asks, and refuses it with unsupported_operation. The list of key stores is empty.`
+const storeHelp = `Custom key stores are not supported. These commands exist for compatibility with AWS KMS: the cluster
+validates and authorizes the request, then returns unsupported_operation. The list of key stores is empty.`
 
 func (a commands) store() *cobra.Command {
-	return cli.Group("custom-key-store", "Key stores outside the cluster, which are not served", storeHelp,
+	return cli.Group("custom-key-store", "Custom key stores (not supported)", storeHelp,
 		a.storeCreate(), a.storeUpdate(),
 		a.oneStore("delete", "Delete a key store", "deleted", (*client.Client).DeleteCustomKeyStore, "DeleteCustomKeyStore"),
 		a.storeList(),

@@ -77,10 +77,10 @@ func (t *told) daysLeft() string {
 func (c *commands) status() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the cluster at a glance, and what is wrong with it", Args: cobra.NoArgs,
-		Long: `Asks every address for its health and, where they are shown, its metrics: who leads, who can serve, leases, lag,
-audit trail, disks, keys, backups; and warns of what an operator should look at. Health needs no identity; the metrics need
-the nodes' metrics_token, unless they are development nodes. Exit status 1 when no node can serve
-cryptography. 'lockstep operator status' shows health and the progress of unsealing alone.`,
+		Long: `Shows each node's role, health, lease, lag, audit trail, disks, keys and backups, and warns about problems.
+Health needs no identity. The details from metrics need the nodes' metrics_token, except on development nodes.
+Exit status 1 when no node can serve cryptography. For just health and unseal progress, use
+'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := c.ask(cmd.Context())

@@ -31,10 +31,10 @@ func (c *commands) top() *cobra.Command {
 	var once bool
 	cmd := &cobra.Command{
 		Use: "top", Short: "Show what each node does, live", Args: cobra.NoArgs,
-		Long: `Reads the metrics of every address again and again and shows what happened between: requests, errors (what did not
-end well) and failures (errors that are the cluster's own) a second, latency of what was done, processor time, and how
-the node is. On a terminal the table is drawn anew until q is pressed; elsewhere each one follows the last, with -o json one object a
-line. The metrics need the nodes' metrics_token, unless they are development nodes.`,
+		Long: `Polls every node's metrics and shows requests, errors and failures (server-side errors) per second, the
+latency of successful requests, CPU use and node state. On a terminal the table refreshes until you press q.
+Otherwise tables are printed one after another, or one object per line with -o json. It needs the nodes'
+metrics_token, except on development nodes.`,
 		Example: "  lockstep top\n  lockstep top --once --interval 5s\n  lockstep top -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < shortestInterval {
