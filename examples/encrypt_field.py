@@ -1,6 +1,6 @@
 """Encrypts one field of a record, with boto3.
 
-The encryption context says which record the field belongs to. A ciphertext that is copied to another record does not open there."""
+The encryption context says which record the field belongs to. A ciphertext that is copied to another record fails to decrypt there."""
 
 import os
 

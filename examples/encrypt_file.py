@@ -1,4 +1,4 @@
-"""Encrypts files of any size, with boto3 and cryptography. The files are those of encrypt-file beside this, which says how they are made.
+"""Encrypts files of any size, with boto3 and cryptography. encrypt-file/main.go describes the file format.
 
     python encrypt_file.py encrypt < backup.tar > backup.tar.encrypted
     python encrypt_file.py decrypt < backup.tar.encrypted > backup.tar

@@ -3,7 +3,7 @@
     python sign_release.py sign release.tar > release.tar.sig
     python sign_release.py verify release.tar release.tar.sig release.pem
 
-Only the digest of the file is sent to be signed. release.pem is that of 'lockstep key public-key alias/release'."""
+Only the digest of the file is sent to be signed. release.pem comes from 'lockstep key public-key alias/release'."""
 
 import hashlib
 import os

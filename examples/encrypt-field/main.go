@@ -1,7 +1,7 @@
-// Command encrypt-field encrypts one field of a record, as of a table in a database.
+// Command encrypt-field encrypts one field of a record, such as a database row.
 //
 // The encryption context says which record the field belongs to. It is not secret, is written to the audit trail, and must be the
-// same when the field is decrypted: a ciphertext that somebody copies to another record does not open there.
+// same when the field is decrypted: a ciphertext that somebody copies to another record fails to decrypt there.
 package main
 
 import (

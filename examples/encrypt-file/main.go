@@ -5,7 +5,7 @@
 //
 // The encrypted file begins with the length of the encrypted data key (2 bytes) and that key. The content follows in parts of 64 KiB, each
 // sealed with AES-256-GCM. A data key is used for one file only, so the number of the part can be the nonce. The nonce of the last part has
-// a mark, so that a file which was cut off does not open.
+// a flag, so that a truncated file fails to decrypt.
 package main
 
 import (
@@ -26,7 +26,7 @@ import (
 
 const part = 64 << 10
 
-// purpose must be the same for both ways: a data key for something else does not open.
+// purpose is the encryption context. It must be the same for encryption and decryption.
 var purpose = map[string]string{"purpose": "file"}
 
 func main() {

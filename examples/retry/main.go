@@ -1,7 +1,7 @@
 // Command retry makes a key for a customer, once, however often it is run and whichever node fails.
 //
-// The client goes on with another node by itself. It cannot know that a program which crashed is run again: for that the program gives the
-// change a name of its own, the idempotency key. Within ten minutes the same name is the same change, with the same answer.
+// The client fails over by itself, but cannot tell that a crashed program is being rerun. To cover that case, give the
+// change an idempotency key. For ten minutes, repeating the key returns the original result.
 package main
 
 import (
