@@ -114,7 +114,7 @@ func (s *FileSink) Name() string { return "file:" + s.path }
 // Last returns the end of the chain that the files had when the sink was opened.
 func (s *FileSink) Last() Found { return s.found }
 
-// Announce sets what records the removal of files. Without it there is no record of that.
+// Announce sets the callback that records file removals. Without one, removals are not recorded.
 func (s *FileSink) Announce(record announce) { s.record = record }
 
 // Write implements Sink.

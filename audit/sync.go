@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// syncer is a Sink that can bring what it has taken to where loss of power does not reach it.
+// syncer is a Sink that can make accepted records survive a power failure.
 type syncer interface{ Sync() error }
 
 // maxLeft is how many files that were left wait for a Sync; of more, the oldest is synced at once.

@@ -122,7 +122,7 @@ type Anchor struct {
 	Ref      Ref
 }
 
-// Directory finds who there is. The opened catalog's view is one; what it returns is immutable.
+// Directory looks up identities. The catalog's view implements it. Its results are immutable.
 type Directory interface {
 	// Credential finds an access key of a user or root.
 	Credential(accessKeyID string) (*Credential, bool)

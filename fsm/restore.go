@@ -118,7 +118,7 @@ func (f *FSM) BeginEpoch(epoch uint64) {
 // EpochTime returns when an epoch was begun, in seconds since 1970; 0: it is the first one.
 func EpochTime(epoch uint64) int64 { return int64(epoch >> epochRandom) }
 
-// Restored returns the switch that made the state what it is, and the revision of its record; 0 when there was none.
+// Restored returns the switch of the latest restore and the revision of its record, which is 0 if there was no restore.
 func (v *View) Restored() (Switch, uint64) {
 	r, ok := v.Get(KindRestore, SwitchID)
 	if !ok {
@@ -137,7 +137,7 @@ func (v *View) RestoredAt() int64 {
 	return e.stamp
 }
 
-// ReleasedID is the id of the record of kind restore that says that a restored state was looked at: dates in it that have passed count again.
+// ReleasedID identifies the restore record that marks a restored state as reviewed, which lets overdue scheduled work run.
 const ReleasedID ID = "released"
 
 // Held reports whether the state was restored and not released since.

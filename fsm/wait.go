@@ -13,7 +13,7 @@ type waiter struct {
 	place int           // in waiters; -1 when out of it; guarded by FSM.mu
 }
 
-// waiters is a heap by index: a step of the view wakes those it satisfies and nobody else.
+// waiters is a heap ordered by index, so that advancing the view wakes only the waiters it satisfies.
 type waiters []*waiter
 
 func (w waiters) Len() int           { return len(w) }

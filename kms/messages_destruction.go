@@ -63,7 +63,7 @@ const (
 	CopyBackups   CopyKind = "backups"
 )
 
-// Copies says how old the oldest copies of records are that a node keeps, in ms of log time; 0: it has none. Nodes send it to each other.
+// Copies dates the oldest copies of records that a node keeps, in ms of log time, or 0 if it has none. Nodes exchange this message.
 type Copies struct {
 	Node      string `cbor:"0,keyasint"`
 	Trouble   bool   `cbor:"1,keyasint,omitempty"` // some of them cannot be read, or were not looked at yet

@@ -71,7 +71,7 @@ func op[Request, Answer any](o Operation) *Operation {
 	return &o
 }
 
-// reads, changes and revokes declare what acts on one key without cryptography; crypto what uses it.
+// reads, changes and revokes declare management operations on one key; crypto declares cryptographic ones.
 func reads[Request, Answer any](name string) *Operation {
 	return op[Request, Answer](Operation{Name: name, Action: "kms:" + name, Source: sourceKMS, Resource: ResourceKey})
 }

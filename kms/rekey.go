@@ -1,6 +1,6 @@
 package kms
 
-// Rekey is the record of a set of key shares that is to take over. Until then it changes nothing.
+// Rekey records a pending set of key shares. It has no effect until the rekey is finished.
 type Rekey struct {
 	Schema     uint8   `cbor:"0,keyasint"` // 1
 	ID         string  `cbor:"1,keyasint"`

@@ -217,7 +217,7 @@ func (s *sketch) top(n int, except map[string]*atomic.Uint64) []string {
 	return keys[:min(n, len(keys))]
 }
 
-// age lets what came long ago count less. Halving keeps the order; what came to nothing is first in it.
+// age halves all counts, so that old uses weigh less. This preserves the order, with counts that reached zero first.
 func (s *sketch) age() {
 	for _, e := range s.order {
 		e.count, e.excess = e.count/2, e.excess/2

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Advice is what to do about a data directory that is damaged. Whatever happened to the other members, it destroys nothing.
+// Advice says what to do about a damaged data directory. Following it destroys no data, whatever state the other members are in.
 const Advice = "move the data directory away and keep it, then start the node with an empty one: it joins as new and takes the state from the other members; " +
 	"where no other member has the state, restore a backup"
 

@@ -20,7 +20,7 @@ type Held struct {
 // Held returns what is sealed on purpose.
 func (d *Dir) Held() Held { return *d.held.Load() }
 
-// Hold changes what is sealed on purpose. That holds from the call on, and after a restart once what it returns has written it.
+// Hold updates the record of deliberate sealing. The change applies immediately, and survives a restart once write has succeeded.
 func (d *Dir) Hold(change func(Held) Held) (write func() error) {
 	for {
 		was := d.held.Load()

@@ -183,7 +183,7 @@ func (p *page) bytes(at, n int64) ([]byte, error) {
 	return b, nil
 }
 
-// element is one of a page. Its value is read when it is asked for: those of entries are long.
+// element is one item in a page. Its value is read on demand, because log entries are large.
 type element struct {
 	key   []byte
 	child uint64 // of a branch

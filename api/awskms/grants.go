@@ -215,7 +215,7 @@ func aliasActions() []*action {
 	}
 }
 
-// errReserved is what AWS KMS has a name of its own for, which is in none of its models.
+// errReserved has its own error name at AWS KMS, although no service model lists it.
 var errReserved = kms.Errorf(kms.CodeInvalidAliasName, "The alias is reserved for a managed key.").WithoutText()
 
 func reserved(alias string) error {

@@ -171,7 +171,7 @@ func checkPolicyName(name string) error {
 
 func oneKey(in *keyInput) (*kms.KeyRequest, error) { return &kms.KeyRequest{KeyID: in.KeyID}, nil }
 
-// nothing is the answer of operations that answer nothing at AWS.
+// nothing builds the response of operations that return an empty body at AWS.
 func nothing[Q, A any](*Q, *A) *empty { return &empty{} }
 
 func keyID(_ *kms.KeyRequest, a *kms.KeyAnswer) *keyIDOutput { return &keyIDOutput{KeyID: a.Key.ARN} }

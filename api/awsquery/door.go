@@ -125,7 +125,7 @@ func apiOf(h http.Header, f form) *api {
 	}
 }
 
-// operation finds what a form asks for. The error says that there is nothing of that name.
+// operation returns the operation that a form requests, or an error if the name is unknown.
 func (d *Door) operation(a *api, f form) (*operation, error) {
 	action, version := f["Action"], f["Version"]
 	if action == "" {

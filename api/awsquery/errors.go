@@ -62,7 +62,7 @@ var refusals = map[kms.Code]known{
 	kms.CodeThrottled:            {"Throttling", http.StatusBadRequest},
 }
 
-// stsRefusals are those that STS calls otherwise: its limits are the size of a session's policies and tags, and what it takes to decide by policies.
+// stsRefusals are the errors that STS names differently. Its limits are the size of session policies and tags, and the cost of policy evaluation.
 var stsRefusals = map[kms.Code]known{
 	kms.CodeInvalidARN:    {"ValidationError", http.StatusBadRequest},
 	kms.CodeInvalidTag:    {"ValidationError", http.StatusBadRequest},

@@ -172,7 +172,7 @@ func Extend(w http.ResponseWriter, by time.Duration) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(by + time.Minute)) // a recorder has none
 }
 
-// Stream answers what content writes, as it comes. When that fails midway the connection is cut, so that nobody takes a part for the whole.
+// Stream streams the output of content. If content fails midway, it aborts the connection so that the client notices the truncation.
 func (d *Door) Stream(w http.ResponseWriter, q *http.Request, epoch, index uint64, content func(io.Writer) error) {
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")

@@ -49,7 +49,7 @@ func (b *Body) Release() {
 // Content-Encoding say nothing of its bytes (clients of AWS send "amz-1.0").
 var codings = []string{"gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "dcb", "dcz"}
 
-// checkEncoding refuses a compressed body: what unpacks it keeps parts of the plaintexts in it, where nothing wipes them.
+// checkEncoding refuses a compressed body, because a decompressor would keep plaintext in buffers that cannot be wiped.
 func checkEncoding(w http.ResponseWriter, q *http.Request) error {
 	for _, value := range q.Header["Content-Encoding"] {
 		for coding := range strings.SplitSeq(value, ",") {

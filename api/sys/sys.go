@@ -166,7 +166,7 @@ func (d *Door) answer(w http.ResponseWriter, q *http.Request, status int, v any)
 	d.door.Answer(w, q, status, epoch, index, v)
 }
 
-// options is what load balancers ask that were told nothing else; they look at the status.
+// options serves the default health check of load balancers, which read only the status.
 func (d *Door) options(w http.ResponseWriter, q *http.Request) {
 	w.Header().Set("Allow", "OPTIONS, POST")
 	d.health(w, q)
@@ -230,7 +230,7 @@ func (d *Door) init(w http.ResponseWriter, q *http.Request) {
 	})
 }
 
-// stage and restore are the operations of these names while the cluster has no keys, and so no policies that say who may do them.
+// stage and restore serve these operations on an uninitialized cluster, which has no policies to authorize them.
 func (d *Door) stage(w http.ResponseWriter, q *http.Request) {
 	var in kms.StageSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {

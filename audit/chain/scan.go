@@ -128,7 +128,7 @@ func (s *scanner) open(end byte) bool {
 	return false
 }
 
-// next goes on behind a value: to the one that follows, or past the end of what encloses it.
+// next advances after a value, to the next value or past the closing delimiter.
 func (s *scanner) next(end byte) bool {
 	c := s.peek()
 	if c != ',' && c != end {

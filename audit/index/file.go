@@ -31,7 +31,7 @@ func inodeOf(info fs.FileInfo) inode {
 	return inode{f.Device, f.Number}
 }
 
-// logFile is one file of the trail and its index. A copy of it stands still: what it names only grows.
+// logFile is one file of the trail and its index. A copy of the struct is a stable snapshot, because the files are append-only.
 type logFile struct {
 	path   string // of what is read: the file of the trail, or a copy, see copies
 	inode  inode  // of what is read

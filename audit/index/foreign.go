@@ -9,7 +9,7 @@ import (
 // What an account is told of another account's call on something of its own: that it was used, when, how, and by which account and
 // principal id. The names, keys, addresses and words of the caller are the caller's.
 
-// withheld stands in place of the error of a call that names keys of two accounts, since it may be about the other one's.
+// withheld replaces the error of a call that names keys in two accounts, since the error may concern the other account's key.
 const withheld = "withheld"
 
 // foreign reports whether the record is of a call of another account than that which looks.
@@ -17,7 +17,7 @@ func (q *Query) foreign(rec *chain.Record) bool {
 	return !q.All && len(rec.Account) > 0 && string(rec.Account) != q.Visible
 }
 
-// told returns what a record can be found by: what is not shown does not answer a question either.
+// told returns the fields of a record that the query may match. Hidden fields must not be searchable.
 func (q *Query) told(rec *chain.Record) chain.Record {
 	t := *rec
 	for i := range t.Resources {

@@ -55,7 +55,7 @@ func (h *hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// event returns what the record says of the trail, nil when it says nothing of it. An error says that its details cannot be read.
+// event decodes a record about the trail itself. It returns nil for other records, and an error if the details are unreadable.
 func (l *line) event() (any, error) {
 	if !l.service {
 		return nil, nil

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 )
 
-// accept judges what a record says of the trail, once it stands where it belongs. unreadable says that it cannot be read.
+// accept checks a record's claims about the trail, once its place in the chain is verified. unreadable is the error from decoding them.
 func (n *node) accept(r *record, unreadable error) {
 	n.recent.add(r.seq(), r.link.Hash)
 	if a := n.anchor; a != nil && a.seq == r.seq() {

@@ -107,7 +107,7 @@ func (s *source) usable(now time.Time) bool {
 	return s.set != nil && now.Before(s.set.fresh.Add(maxStale))
 }
 
-// ask has the issuer asked, or joins those who wait for its answer, and returns what waits. v.mu is held, but not for that.
+// ask starts a fetch from the issuer, or joins one in progress. The caller holds v.mu, and releases it before calling the returned wait function.
 func (v *Verifier) ask(ctx context.Context, p *Provider, s *source) func() (*keySet, error) {
 	f, before := v.fly(ctx, p, s), s.failure
 	var enough <-chan time.Time
@@ -133,7 +133,7 @@ func (v *Verifier) ask(ctx context.Context, p *Provider, s *source) func() (*key
 // source returns what is known of p's issuer. It forgets another one when there are too many: that costs a fetch, and frees its
 // refetch limit. v.mu is held.
 func (v *Verifier) source(p *Provider) *source {
-	v.uses++
+	v.lookups++
 	k := sourceKey{p.Owner, p.Issuer, p.CA}
 	s := v.sources[k]
 	if s == nil {
@@ -143,11 +143,11 @@ func (v *Verifier) source(p *Provider) *source {
 		s = &source{}
 		v.sources[k] = s
 	}
-	s.used = v.uses
+	s.used = v.lookups
 	return s
 }
 
-// forgetOne forgets the issuer that was not used for longest, of the owner with the most: one that has many takes none from the others.
+// forgetOne evicts the least recently used issuer of the owner with the most issuers, so that one owner cannot crowd out the others.
 func (v *Verifier) forgetOne() {
 	count := map[string]int{}
 	for k := range v.sources {

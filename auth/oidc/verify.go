@@ -52,7 +52,7 @@ type Verifier struct {
 
 	mu      sync.Mutex
 	sources map[sourceKey]*source // guarded by mu, at most maxSources
-	uses    uint64                // guarded by mu; counts look-ups, to know the least recent
+	lookups uint64                // guarded by mu; counts look-ups, to know the least recent
 }
 
 // New returns a Verifier that knows no keys yet.

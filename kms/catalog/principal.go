@@ -59,7 +59,7 @@ func (v *View) Credential(accessKeyID string) (*auth.Credential, bool) {
 	return known, true
 }
 
-// describe fills in a principal who an identity is and what it may, with the records that say so.
+// describe fills p with an identity's details and permissions, and the records they come from.
 func (v *View) describe(p *auth.Principal, t *tenant, who *Identity) {
 	p.Account, p.ARN, p.UserID, p.Type, p.Name = who.Account, who.ARN(v.session.partition), who.ID, who.Type, who.Name
 	p.Operator, p.Tags = t.account.Operator, who.Tags

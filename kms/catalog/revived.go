@@ -46,7 +46,7 @@ func Revived(then, now *View, most int, list io.Writer) (all []kms.Revived, othe
 	return all, others
 }
 
-// revives says what somebody gains if a record becomes again what it was; "" if nobody gains anything. A record that is gone is nil.
+// revives describes the access regained by reverting a record from is to was, or returns "" if there is none. A missing record is nil.
 func revives(was, is any) (what, name, how string) {
 	back := func(enabled string) string {
 		if is == nil {

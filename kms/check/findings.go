@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
-// maxFindings is how many findings are told: nobody needs to have signed the request that they are made of.
+// maxFindings caps the findings reported, because the request that causes them may be unauthenticated.
 const maxFindings = 20
 
 // maxShown is how many bytes of a value are told, at least: AWS echoes them whole, and only policies and the like are longer.
@@ -40,7 +40,7 @@ func (f *Findings) Err() error {
 	return kms.Errorf(kms.CodeValidation, "%d validation error%s detected: %s", len(f.all), plural, strings.Join(f.all, "; "))
 }
 
-// add notes what a member must and does not, unless that is nothing. value is as the message shows it, after a space, or "".
+// add records that a member violates the constraint must, unless must is empty. value is the text to show, with a leading space, or "".
 func (f *Findings) add(value, member, must string) {
 	if must != "" && !f.Full() {
 		f.all = append(f.all, "Value"+value+" at '"+member+"' failed to satisfy constraint: Member must "+must)

@@ -196,7 +196,7 @@ func open(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, erro
 	return plaintext, made, err
 }
 
-// materialID returns what an answer tells of the material of a key: those of symmetric keys have ids.
+// materialID returns the material id for a response. Only symmetric keys have one.
 func materialID(k *catalog.Key, m kms.Material) string {
 	if k.Spec == kms.SymmetricDefault {
 		return m.ID

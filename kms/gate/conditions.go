@@ -229,7 +229,7 @@ func named(n *auth.Names, all map[string]string, name string) (policy.Values, bo
 // One returns a value that is absent when it is empty.
 func One(v string) (policy.Values, bool) { return policy.One(v), v != "" }
 
-// When returns the value of the one condition key that it is of; it is absent when it is empty.
+// When returns value if the requested condition key is the given one. An empty value counts as absent.
 func When(name, is, value string) (policy.Values, bool) {
 	if name != is {
 		return policy.Values{}, false

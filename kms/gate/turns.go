@@ -11,7 +11,7 @@ type Queue struct {
 	Turns
 }
 
-// NewQueue returns a queue for so many that run, and so many that run or wait, in all and of one account.
+// NewQueue returns a queue with three limits: running jobs, running plus waiting jobs (most), and the latter per account (each).
 func NewQueue(running, most, each int) *Queue {
 	return &Queue{running: make(chan struct{}, running), Turns: NewTurns(most, each)}
 }

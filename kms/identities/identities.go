@@ -66,8 +66,8 @@ func Bind(t *gate.Table) {
 
 var maxPath = check.Named("Path").Most
 
-// species is a type of identity.
-type species struct {
+// identityType holds the names and limits that differ between users, groups and roles.
+type identityType struct {
 	kind, noun string
 	prefix     string // of unique ids
 	most       uint64 // in an account
@@ -77,12 +77,12 @@ type species struct {
 }
 
 var (
-	user  = &species{kms.TypeUser, "user", "AIDA", 5000, check.Named("UserName"), 2048, "AWS::IAM::User"}
-	group = &species{kms.TypeGroup, "group", "AGPA", 300, check.Named("GroupName"), 5120, "AWS::IAM::Group"}
-	role  = &species{kms.TypeRole, "role", "AROA", 1000, check.Named("RoleName"), 10240, "AWS::IAM::Role"}
+	user  = &identityType{kms.TypeUser, "user", "AIDA", 5000, check.Named("UserName"), 2048, "AWS::IAM::User"}
+	group = &identityType{kms.TypeGroup, "group", "AGPA", 300, check.Named("GroupName"), 5120, "AWS::IAM::Group"}
+	role  = &identityType{kms.TypeRole, "role", "AROA", 1000, check.Named("RoleName"), 10240, "AWS::IAM::Role"}
 )
 
-// takePath refuses what is no path: "" stands for "/".
+// takePath validates a path: "" stands for "/".
 func takePath(r *gate.Request, member, path string) error {
 	r.Note(member, path)
 	if !isPath(path) {
@@ -102,8 +102,8 @@ func isPath(path string) bool {
 	return ok
 }
 
-// naming binds that the operation names what is of a species.
-func naming(s *species) gate.Option {
+// naming declares that the operation names an identity of the given type.
+func naming(s *identityType) gate.Option {
 	return gate.Takes("IdentityName", gate.Texted(func(r *gate.Request, _, name string) error {
 		r.Note(s.noun+"Name", name)
 		return s.name.Refuse(s.noun+"Name", name)
@@ -112,7 +112,7 @@ func naming(s *species) gate.Option {
 
 // identity finds an identity of the caller's account by name and asks whether the caller may do to it what the
 // operation does. That there is none is told to those only who might.
-func identity(r *gate.Request, s *species, name string) (*catalog.Identity, error) {
+func identity(r *gate.Request, s *identityType, name string) (*catalog.Identity, error) {
 	i, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(s.kind, name))
 	none := kms.Identity{Account: r.Scope.Account, Type: s.kind, Path: "/", Name: name}
 	switch {
@@ -166,7 +166,7 @@ func allowNew(r *gate.Request, arn string, tags map[string]string) error {
 }
 
 // newIdentity writes an identity that was not there, within the account's limit.
-func newIdentity(r *gate.Request, s *species, i *kms.Identity) (*gate.Change, error) {
+func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Change, error) {
 	if i.Path == "" {
 		i.Path = "/"
 	}
@@ -223,7 +223,7 @@ func replayedIdentity(r *gate.Request, rs *gate.Records) (*kms.Identity, error) 
 	if err != nil {
 		return nil, err
 	}
-	r.Resource(i.ARN(r.Partition), map[string]*species{kms.TypeUser: user, kms.TypeGroup: group, kms.TypeRole: role}[i.Type].resource)
+	r.Resource(i.ARN(r.Partition), map[string]*identityType{kms.TypeUser: user, kms.TypeGroup: group, kms.TypeRole: role}[i.Type].resource)
 	f := factsAbout(r.Op, i)
 	if r.Op.Created { // it had none
 		f.Tags = nil
@@ -231,13 +231,13 @@ func replayedIdentity(r *gate.Request, rs *gate.Records) (*kms.Identity, error) 
 	return i, allowIdentity(r, i.ARN(r.Partition), f)
 }
 
-// The replays of changes that answer the identity, and of those that answer nothing.
+// Replays for changes that return the identity, and for changes with an empty response.
 var (
 	replayIdentity = gate.Replay(replayedIdentity, identityAnswer)
 	replayDone     = gate.Replay(replayedIdentity, gate.Nothing)
 )
 
-func getIdentity(s *species) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+func getIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 		i, err := identity(r, s, q.Name)
 		if err != nil {
@@ -248,7 +248,7 @@ func getIdentity(s *species) func(*gate.Request, *kms.IdentityRequest) (any, err
 }
 
 // listIdentities reads one page of identities.
-func listIdentities(r *gate.Request, s *species, q *kms.ListRequest) (all []kms.IdentityEntry, next string, err error) {
+func listIdentities(r *gate.Request, s *identityType, q *kms.ListRequest) (all []kms.IdentityEntry, next string, err error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, "", err
 	}
@@ -265,7 +265,7 @@ func identityEntries(r *gate.Request, all []*catalog.Identity) []kms.IdentityEnt
 }
 
 // editIdentity changes a named identity. Unless edit gives the change an answer, it has none.
-func editIdentity(r *gate.Request, s *species, name, event string, edit func(*gate.Change, *kms.Identity) error) (*gate.Change, error) {
+func editIdentity(r *gate.Request, s *identityType, name, event string, edit func(*gate.Change, *kms.Identity) error) (*gate.Change, error) {
 	old, err := identity(r, s, name)
 	if err != nil {
 		return nil, err
@@ -284,7 +284,7 @@ func editFound(r *gate.Request, old *catalog.Identity, event string, edit func(*
 
 // deleteIdentity deletes a user, group or role to which nothing belongs any more. What belongs to it is guarded: its
 // own record, the access keys of a user, the users that are in a group.
-func deleteIdentity(s *species) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
+func deleteIdentity(s *identityType) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
 		old, err := identity(r, s, q.Name)
 		if err != nil {
@@ -324,7 +324,7 @@ func usersOf(r *gate.Request, name string) []*catalog.Identity {
 	return slices.DeleteFunc(all, func(i *catalog.Identity) bool { return !slices.Contains(i.Groups, name) })
 }
 
-func tagIdentity(s *species) func(*gate.Request, *kms.TagIdentityRequest) (*gate.Change, error) {
+func tagIdentity(s *identityType) func(*gate.Request, *kms.TagIdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.TagIdentityRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".tagged", func(_ *gate.Change, i *kms.Identity) error {
 			return setTags(&i.Tags, q.Tags)
@@ -360,7 +360,7 @@ func dropTags(all *map[string]string, keys []string) {
 	})
 }
 
-func untagIdentity(s *species) func(*gate.Request, *kms.UntagIdentityRequest) (*gate.Change, error) {
+func untagIdentity(s *identityType) func(*gate.Request, *kms.UntagIdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.UntagIdentityRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".untagged", func(_ *gate.Change, i *kms.Identity) error {
 			dropTags(&i.Tags, q.TagKeys)

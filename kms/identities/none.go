@@ -31,7 +31,7 @@ func none(r *gate.Request, _ *kms.Empty) (any, error) {
 }
 
 // noneOf answers that an identity has nothing of the kind.
-func noneOf(s *species) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+func noneOf(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 		if _, err := identity(r, s, q.Name); err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ func managedPolicyUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpUntagPolicy] = gate.Changing(gate.Unchecked, untagPolicy, replayManagedDone)
 	all[kms.OpListEntitiesForPolicy] = gate.Reading(gate.Unchecked, policyEntities)
 	namesPolicy := gate.Has("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
-	for s, of := range map[*species]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
+	for s, of := range map[*identityType]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
 		all[of.Attach] = gate.Changing(gate.Unchecked, attachPolicy(s), replayDone, namesPolicy, naming(s))
 		all[of.Detach] = gate.Changing(gate.Unchecked, detachPolicy(s), replayDone, namesPolicy, naming(s))
 		all[of.ListAttached] = gate.Reading(gate.Unchecked, attachedPolicies(s), naming(s))
@@ -151,7 +151,7 @@ func policyEntry(r *gate.Request, p *kms.ManagedPolicy, attachments map[string]p
 
 func versionID(n uint32) string { return "v" + strconv.FormatUint(uint64(n), 10) }
 
-// The replays of changes that answer the policy, and of those that answer nothing.
+// Replays for changes that return the policy, and for changes with an empty response.
 var (
 	replayManaged     = gate.Replay(replayedManaged, policyOf)
 	replayManagedDone = gate.Replay(replayedManaged, gate.Nothing)
@@ -201,7 +201,7 @@ func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
 		return nil, kms.Errorf(kms.CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
 	}
 	c := &gate.Change{Event: "managed_policy.deleted", Guards: []fsm.Guard{p.Guard()}, Answer: &kms.Empty{}}
-	for _, s := range []*species{user, group, role} {
+	for _, s := range []*identityType{user, group, role} {
 		c.Below = append(c.Below, r.View.Unchanged(r.View.IDs().IdentitiesOf(p.Account, s.kind)))
 	}
 	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindManagedPolicy, ID: p.Record}, &p.ManagedPolicy)
@@ -326,7 +326,7 @@ func deleteVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, 
 	})
 }
 
-func attachPolicy(s *species) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
+func attachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.AttachPolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_attached", func(c *gate.Change, i *kms.Identity) error {
 			if err := mayAttach(r, c, q.PolicyARN); err != nil {
@@ -344,7 +344,7 @@ func attachPolicy(s *species) func(*gate.Request, *kms.AttachPolicyRequest) (*ga
 	}
 }
 
-func detachPolicy(s *species) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
+func detachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.AttachPolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_detached", func(_ *gate.Change, i *kms.Identity) error {
 			if !slices.Contains(i.Attached, q.PolicyARN) {
@@ -356,7 +356,7 @@ func detachPolicy(s *species) func(*gate.Request, *kms.AttachPolicyRequest) (*ga
 	}
 }
 
-func attachedPolicies(s *species) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+func attachedPolicies(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 		i, err := identity(r, s, q.Name)
 		if err != nil {
@@ -370,13 +370,13 @@ func attachedPolicies(s *species) func(*gate.Request, *kms.IdentityRequest) (any
 	}
 }
 
-func checkPutInline(s *species) func(*gate.Request, *kms.PutInlinePolicyRequest) error {
+func checkPutInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest) error {
 	return func(r *gate.Request, q *kms.PutInlinePolicyRequest) error {
 		return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, s.inline)
 	}
 }
 
-func putInline(s *species) func(*gate.Request, *kms.PutInlinePolicyRequest) (*gate.Change, error) {
+func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.PutInlinePolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_put", func(_ *gate.Change, i *kms.Identity) error {
 			if i.Inline = maps.Clone(i.Inline); i.Inline == nil {
@@ -395,11 +395,11 @@ func putInline(s *species) func(*gate.Request, *kms.PutInlinePolicyRequest) (*ga
 	}
 }
 
-func errNoInline(s *species, name string) error {
+func errNoInline(s *identityType, name string) error {
 	return kms.Errorf(kms.CodeNotFound, "The %s policy with name %s cannot be found.", s.noun, kms.Printable(name))
 }
 
-func getInline(s *species) func(*gate.Request, *kms.GetInlinePolicyRequest) (any, error) {
+func getInline(s *identityType) func(*gate.Request, *kms.GetInlinePolicyRequest) (any, error) {
 	return func(r *gate.Request, q *kms.GetInlinePolicyRequest) (any, error) {
 		i, err := identity(r, s, q.Name)
 		if err != nil {
@@ -413,7 +413,7 @@ func getInline(s *species) func(*gate.Request, *kms.GetInlinePolicyRequest) (any
 	}
 }
 
-func deleteInline(s *species) func(*gate.Request, *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
+func deleteInline(s *identityType) func(*gate.Request, *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".policy_deleted", func(_ *gate.Change, i *kms.Identity) error {
 			if _, ok := i.Inline[q.PolicyName]; !ok {
@@ -426,7 +426,7 @@ func deleteInline(s *species) func(*gate.Request, *kms.DeleteInlinePolicyRequest
 	}
 }
 
-func listInline(s *species) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+func listInline(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
 		i, err := identity(r, s, q.Name)
 		if err != nil {
@@ -440,7 +440,7 @@ func listInline(s *species) func(*gate.Request, *kms.IdentityRequest) (any, erro
 	}
 }
 
-func putBoundary(s *species) func(*gate.Request, *kms.PutBoundaryRequest) (*gate.Change, error) {
+func putBoundary(s *identityType) func(*gate.Request, *kms.PutBoundaryRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.PutBoundaryRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".boundary_put", func(c *gate.Change, i *kms.Identity) error {
 			i.Boundary = q.PermissionsBoundary
@@ -449,7 +449,7 @@ func putBoundary(s *species) func(*gate.Request, *kms.PutBoundaryRequest) (*gate
 	}
 }
 
-func deleteBoundary(s *species) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
+func deleteBoundary(s *identityType) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
 	return func(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
 		return editIdentity(r, s, q.Name, s.noun+".boundary_deleted", func(_ *gate.Change, i *kms.Identity) error {
 			i.Boundary = ""

@@ -10,8 +10,8 @@ import (
 type policyUsage struct{ attached, bounds int }
 
 // eachUse calls back for each identity of the account that has a managed policy attached or is bounded by one.
-func eachUse(r *gate.Request, found func(s *species, i *catalog.Identity, arn string, attached, bounds bool)) {
-	for _, s := range []*species{user, group, role} {
+func eachUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool)) {
+	for _, s := range []*identityType{user, group, role} {
 		for _, i := range r.View.Identities(r.Scope.Account, s.kind, "", int(s.most)) {
 			bounded := i.Boundary == ""
 			for _, arn := range i.Attached {
@@ -28,7 +28,7 @@ func eachUse(r *gate.Request, found func(s *species, i *catalog.Identity, arn st
 // attachments returns the uses of each policy of the account.
 func attachments(r *gate.Request) map[string]policyUsage {
 	all := map[string]policyUsage{}
-	eachUse(r, func(_ *species, _ *catalog.Identity, arn string, attached, bounds bool) {
+	eachUse(r, func(_ *identityType, _ *catalog.Identity, arn string, attached, bounds bool) {
 		n := all[arn]
 		if attached {
 			n.attached++
@@ -47,8 +47,8 @@ func policyEntities(r *gate.Request, q *kms.PolicyRequest) (any, error) {
 		return nil, err
 	}
 	answer := &kms.ListEntitiesForPolicyAnswer{Users: []kms.PolicyEntity{}, Groups: []kms.PolicyEntity{}, Roles: []kms.PolicyEntity{}}
-	into := map[*species]*[]kms.PolicyEntity{user: &answer.Users, group: &answer.Groups, role: &answer.Roles}
-	eachUse(r, func(s *species, i *catalog.Identity, arn string, attached, bounds bool) {
+	into := map[*identityType]*[]kms.PolicyEntity{user: &answer.Users, group: &answer.Groups, role: &answer.Roles}
+	eachUse(r, func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool) {
 		if arn == q.PolicyARN {
 			*into[s] = append(*into[s], kms.PolicyEntity{Name: i.Name, ID: i.ID, Path: i.Path, Attached: attached, Bounds: bounds})
 		}

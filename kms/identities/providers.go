@@ -127,7 +127,7 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	return c, c.Put(r, ref, p, scope)
 }
 
-// The replays of changes that answer the provider, and of those that answer nothing.
+// Replays for changes that return the provider, and for changes with an empty response.
 var (
 	replayProvider   = gate.Replay(replayedProvider, providerAnswer)
 	replayNoProvider = gate.Replay(replayedProvider, gate.Nothing)

@@ -29,7 +29,7 @@ func identityUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpUpdateAssumeRolePolicy] = gate.Changing(checkTrust, updateTrust, replayIdentity)
 	all[kms.OpRevokeSessions] = gate.Changing(gate.Unchecked, revokeSessions, replayIdentity)
 	for _, one := range []struct {
-		s                  *species
+		s                  *identityType
 		remove, tag, untag *kms.Operation
 	}{
 		{user, kms.OpDeleteUser, kms.OpTagUser, kms.OpUntagUser},

@@ -39,7 +39,7 @@ func Bind(t *gate.Table) {
 	t.Answers[questionUsage] = gate.Answering(answerUsage)
 }
 
-// Limits of AWS KMS for what there is; what one request may hold stands in package check.
+// AWS KMS's limits on stored resources. Limits on a single request are in package check.
 const (
 	maxKeyText       = 40 << 10  // bytes of description and tags
 	maxAllText       = 112 << 10 // of a key in all its regions together

@@ -17,7 +17,7 @@ import (
 // managedName is what a managed alias is called: as a service is.
 var managedName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// Makes binds that the operation makes the key of a managed alias when it uses it first, for callers who may do the action with it.
+// Makes declares that the operation creates a managed alias's key on first use, if the caller may perform action on that key.
 func Makes(action string) gate.Option {
 	return func(u *gate.Use) {
 		u.First = func(r *gate.Request, alias string, refusal error) error {

@@ -73,7 +73,7 @@ func deviceOf(path string) (uint64, error) {
 	return f.Device, err
 }
 
-// Now returns how the directories are now, those of which it can be told.
+// Now returns the current state of every directory that can be measured.
 func (d *Disks) Now() (all []metrics.Disk) {
 	for _, l := range d.looks {
 		if s := l.Now(); s != nil {

@@ -112,7 +112,7 @@ type Recovery = consensus.Recovery
 // EpochTime returns when an epoch was begun by a restore or a recovery.
 func EpochTime(epoch uint64) time.Time { return time.Unix(fsm.EpochTime(epoch), 0).UTC() }
 
-// Recover makes the data directory of a stopped node a cluster of one; without do it only says what it would do.
+// Recover turns a stopped node's data directory into a cluster of one. If do is false, it is a dry run.
 func Recover(path string, do bool) (Kept, Recovery, error) {
 	kept, err := ReadState(path)
 	if err != nil {

@@ -260,7 +260,7 @@ func (r *Replica) takeLevel(ctx context.Context, g *leadership, asked bool) erro
 	return nil
 }
 
-// levelTxn takes a level, unless what v says of the members, or of who holds the level, has changed.
+// levelTxn returns a transaction that takes a level, provided the members and the level hold are unchanged since v.
 func (r *Replica) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
 	t := &fsm.Txn{Event: "level.taken", Based: r.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindLevel, ID: fsm.LevelID(next)}},
 		Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: fsm.LevelID(next), Revision: v.NextRevision(fsm.KindLevel, fsm.LevelID(next)), Body: []byte{0}}}}

@@ -52,7 +52,7 @@ func (r *Replica) serveMembers(context.Context, empty) ([]Member, error) {
 	return r.membersSeen(g), nil
 }
 
-// membersSeen lists the members with what the leadership heard of them; nil: with what this node knows.
+// membersSeen lists the members as the leader sees them, or as this node does if g is nil.
 func (r *Replica) membersSeen(g *leadership) []Member {
 	records := roster.All(r.fsm.View())
 	leader := r.raft.LeaderName()

@@ -168,7 +168,7 @@ func (s *Schedule) has(own backup.Name) bool {
 	return s.newest.Same(own) && !s.newest.Made.Before(own.Made.Truncate(s.Every))
 }
 
-// ask returns the backups that are in the place, and notes the newest one. What a clock that was wrong has dated later than now is none of them.
+// ask lists the backups at the destination and notes the newest. It ignores backups that a wrong clock dated in the future.
 func (s *Schedule) ask(ctx context.Context, own backup.Name) (all []backup.Name, err error) {
 	files, err := s.Place.List(ctx)
 	if err != nil {

@@ -62,7 +62,7 @@ func (d Doubt) String() string {
 	return ""
 }
 
-// keeper holds the memory and keeps it durable. A disk that hangs holds up who has to save something, and nobody else.
+// keeper holds the memory and persists it. A hung disk blocks only the callers that need to save.
 type keeper struct {
 	store  *storage.LogStore
 	saving chan struct{} // full while the one save is under way that can be; taken before mu

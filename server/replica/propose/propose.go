@@ -168,7 +168,7 @@ func (pr *Proposer) dispatch() {
 	}
 }
 
-// send gives one batch on its way; false when there is nothing to send or nobody to send it to.
+// send dispatches one batch. It returns false if there is no batch or no destination.
 func (pr *Proposer) send() bool {
 	if stamp := pr.cfg.Leads(); stamp != nil {
 		split := pr.cfg.Split()

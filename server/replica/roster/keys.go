@@ -32,7 +32,7 @@ func (k formerKey) equal(l formerKey) bool {
 	return k.Removed == l.Removed && bytes.Equal(k.Hash, l.Hash)
 }
 
-// keysPrefix begins the ids of records of keys and no name of a node; it sorts behind all of them.
+// keysPrefix starts the ids of key records. No node name starts with it, and it sorts after all node names.
 const keysPrefix = "~"
 
 const maxFormerKeys = 64 // of a node; the oldest are forgotten

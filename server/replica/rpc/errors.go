@@ -87,7 +87,7 @@ func WasRemoved(err error) bool {
 	return codeOf(err) == codeRemoved || errors.As(err, &e) && codeOf(e.cause) == codeRemoved
 }
 
-// OfAsker makes a refusal of the node that asked one of KindNoMember. It says nothing of what was asked for.
+// OfAsker marks a rejection of the calling node as KindNoMember. Such an error says nothing about the request itself.
 func OfAsker(err error) error {
 	var hello *transport.RefusedError
 	if errors.As(err, &hello) && hello.Remote || WasRemoved(err) {
