@@ -1,5 +1,5 @@
 // Package tools runs programs of others against a real cluster, as their users do. The programs are built from the
-// released sources, with the modules that their authors chose.
+// released sources, with the modules that their authors chose, or come from Debian.
 package tools
 
 import (
@@ -56,7 +56,11 @@ type user struct {
 
 func newUser(t *testing.T, source string, env []string) *user {
 	t.Helper()
-	u := &user{t: t, dir: t.TempDir(), path: program(t, source)}
+	return userOf(t, program(t, source), env)
+}
+
+func userOf(t *testing.T, path string, env []string) *user {
+	u := &user{t: t, dir: t.TempDir(), path: path}
 	u.env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + u.dir, "TMPDIR=" + u.dir}, env...)
 	return u
 }
