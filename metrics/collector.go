@@ -114,7 +114,7 @@ var nodeRows = []row{
 	gauge("initialized", "1 when the cluster has been initialized.", truth(func(s *State) bool { return s.Initialized })),
 	gauge("sealed", "1 while this node is sealed.", truth(func(s *State) bool { return s.Sealed })),
 	gauge("unseal_progress_shares", "Key shares given in the current unseal attempt.", number(func(s *State) int { return s.UnsealProgress })),
-	gauge("unseal_threshold_shares", "Key shares that unseal; 0 before init.", number(func(s *State) int { return s.UnsealThreshold })),
+	gauge("unseal_threshold_shares", "Key shares needed to unseal; 0 before init.", number(func(s *State) int { return s.UnsealThreshold })),
 	gauge("can_serve_crypto", "1 while this node can serve cryptography: unsealed, with a lease and with an audit trail.", truth(func(s *State) bool { return s.CanServeCrypto })),
 	gauge("can_write", "1 while this node can take changes: a leader is known and nothing on this node forbids it.", truth(func(s *State) bool { return s.CanWrite })),
 	gauge("audit_blocked", "1 while too few audit sinks take records, so that everything is refused.", truth(func(s *State) bool { return s.AuditBlocked })),
@@ -129,9 +129,9 @@ var nodeRows = []row{
 	gauge("lag_seconds", "Age of this node's view of the state, as last confirmed by the leader.", seconds(func(s *State) time.Duration { return s.Lag })),
 	gauge("applied_index", "Raft index of the last command that this node has applied.", number(func(s *State) uint64 { return s.Applied })),
 	gauge("opened_index", "Raft index up to which this node has opened the state; 0 while it is sealed.", number(func(s *State) uint64 { return s.Opened })),
-	gauge("unreadable_records", "Live records that do not open on this node; left out while it is sealed.", number(func(s *State) int { return s.Unreadable })),
+	gauge("unreadable_records", "Live records that this node cannot decrypt; left out while it is sealed.", number(func(s *State) int { return s.Unreadable })),
 	gauge("old_key_records", "Live records that are still sealed under keys which a rekey has replaced; left out while this node is sealed.", number(func(s *State) int { return s.OldKeys })),
-	gauge("certificate_not_after_timestamp_seconds", "When a certificate that this node uses ends: of the API, of the port between nodes, of syslog collectors that take audit records, and of their CAs.",
+	gauge("certificate_not_after_timestamp_seconds", "Expiry time of the certificates in use for the API, the peer port and syslog collectors, and of their CAs.",
 		each(func(s *State) []Certificate { return s.Certificates }, func(c Certificate) float64 { return float64(c.NotAfter.Unix()) },
 			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
 }
@@ -143,11 +143,11 @@ var clusterRows = []row{
 	gauge("leader_known", "1 while this node knows of a leader.", truth(func(s *State) bool { return s.Cluster.LeaderKnown })),
 	gauge("members", "Members of the cluster.", number(func(s *State) int { return s.Cluster.Members })),
 	gauge("voters", "Members of the cluster with a vote.", number(func(s *State) int { return s.Cluster.Voters })),
-	gauge("members_healthy", "Members that the leader heard of lately and without trouble; told by the leader only.", number(func(s *State) int { return s.Cluster.Healthy })),
-	gauge("voters_healthy", "Members with a vote that the leader heard of lately and without trouble; told by the leader only.", number(func(s *State) int { return s.Cluster.HealthyVoters })),
-	gauge("members_sealed", "Members that say they are sealed; told by the leader only.", number(func(s *State) int { return s.Cluster.Sealed })),
+	gauge("members_healthy", "Members that recently reported to the leader as healthy; exported by the leader only.", number(func(s *State) int { return s.Cluster.Healthy })),
+	gauge("voters_healthy", "Members with a vote that recently reported to the leader as healthy; exported by the leader only.", number(func(s *State) int { return s.Cluster.HealthyVoters })),
+	gauge("members_sealed", "Members that say they are sealed; exported by the leader only.", number(func(s *State) int { return s.Cluster.Sealed })),
 	gauge("gossip_members", "Nodes that gossip believes to be up, this one included.", number(func(s *State) int { return s.Gossip.Members })),
-	gauge("gossip_health_score", "How unwell gossip finds this node: 0 is well.", number(func(s *State) int { return s.Gossip.Score })),
+	gauge("gossip_health_score", "This node's gossip health score: 0 is healthy, higher is worse.", number(func(s *State) int { return s.Gossip.Score })),
 	gauge("raft_state", "1 for the state that Raft is in on this node.", func(s *State, _ time.Time, to emit) {
 		for _, name := range raftStates {
 			to(oneIf(s.Raft.State == name), name)
@@ -198,7 +198,7 @@ var backupRows = []row{
 			to(oneIf(s.AutoUnseal == kms.AutoUnsealReady))
 		}
 	}),
-	gauge("backup_last_timestamp_seconds", "When the newest backup was made that this node knows of where its scheduled ones go; 0 while there is none.",
+	gauge("backup_last_timestamp_seconds", "Time of the newest backup that this node has seen at its backup destination; 0 while there is none.",
 		backed(func(b *kms.BackupAnswer) float64 {
 			if b.Made == nil {
 				return 0
@@ -206,7 +206,7 @@ var backupRows = []row{
 			return float64(b.Made.Unix())
 		})),
 	gauge("backup_last_size_bytes", "Size of the newest backup that this node knows of; 0 while there is none.", backed(func(b *kms.BackupAnswer) float64 { return float64(b.Bytes) })),
-	gauge("backup_overdue_seconds", "For how long there should have been a newer backup by this node's schedule; 0 when none is due.",
+	gauge("backup_overdue_seconds", "How long this node's scheduled backup has been overdue; 0 when none is due.",
 		backed(func(b *kms.BackupAnswer) float64 { return b.OverdueSeconds })),
 	gauge("backup_failed", "1 when the last backup that this node began by schedule failed, until there is a newer one.",
 		backed(func(b *kms.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
@@ -223,7 +223,7 @@ func sinkLabels(k Sink) []string   { return []string{k.Name} }
 
 var workRows = []row{
 	gauge("queue_depth", "Requests or entries inside a queue.", each(queues, func(q Queue) float64 { return float64(q.Depth) }, queueLabels), "queue"),
-	gauge("queue_limit", "How many a queue takes.", each(queues, func(q Queue) float64 { return float64(q.Limit) }, queueLabels), "queue"),
+	gauge("queue_limit", "Capacity of a queue.", each(queues, func(q Queue) float64 { return float64(q.Limit) }, queueLabels), "queue"),
 	counter("queue_refused_total", "Requests refused because a queue was full.", each(queues, func(q Queue) float64 { return float64(q.Refused) }, queueLabels), "queue"),
 	gauge("scheduler_due_keys", "Keys with scheduled work whose time has come and that is not done; left out while this node is sealed.",
 		each(dues, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
@@ -240,7 +240,7 @@ var auditRows = []row{
 	gauge("audit_sink_healthy", "1 while an audit sink takes records.", each(sinks, func(k Sink) float64 { return oneIf(k.Healthy) }, sinkLabels), "sink"),
 	gauge("audit_sink_trouble", "1 while an audit sink's last write has failed, or its files cannot be synced, rotated, compressed or removed.", each(sinks, func(k Sink) float64 { return oneIf(k.Trouble) }, sinkLabels), "sink"),
 	gauge("audit_sequence", "Sequence number of this node's last audit record.", number(func(s *State) uint64 { return s.Audit.Sequence })),
-	counter("audit_folded_refusals_total", "Refusals of unauthenticated callers that were counted in a record of many.", number(func(s *State) uint64 { return s.Audit.Folded })),
+	counter("audit_folded_refusals_total", "Refusals of unauthenticated callers that were combined into a summary record.", number(func(s *State) uint64 { return s.Audit.Folded })),
 	gauge("audit_head_age_seconds", "Time since the head of this node's audit chain was signed, or since the node's start if it has not been.", since(func(s *State) time.Time { return s.Audit.Head })),
 	gauge("audit_anchor_age_seconds", "Age of the head of this node's audit chain that the cluster's state has, as far as this node knows; since the node's start before it knows of one.", since(func(s *State) time.Time { return s.Audit.Anchor })),
 }

@@ -81,7 +81,7 @@ func New(o Options) *Metrics {
 		registry: prometheus.NewRegistry(), now: o.Now,
 		requests: newRequests(o.Doors), crypto: newCryptography(), uses: newKeyUses(o.Keys, o.Now), pending: newPendingUses(min(o.Keys, 1)*pendingShown, o.ToBeDeleted),
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
-			Help: "Requests that a door answered with an error by itself, so that they are no calls, by door and outcome."}, []string{"door", "outcome"}),
+			Help: "Requests refused before they reached an operation, by door and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
 			Help: "Scheduled work on keys that this node did as leader, by event (CloudTrail's name) and by how it ended (ok or error)."}, []string{"event", "outcome"}),
 		appendTook: prometheus.NewHistogram(histogram("lockstep_log_append_duration_seconds",

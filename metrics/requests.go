@@ -119,7 +119,7 @@ func newCryptography() *cryptography {
 		operations: operations(),
 		specs:      newPositions(kms.KeySpecs, func(s kms.KeySpec) string { return string(s) }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_crypto_operations_total",
-			Help: "Uses of keys by cryptographic operations that were done, by operation and key spec. ReEncrypt uses two keys."}, []string{"operation", "key_spec"}),
+			Help: "Key uses by successful cryptographic operations, by operation and key spec. ReEncrypt uses two keys."}, []string{"operation", "key_spec"}),
 	}
 	c.cells = make([]atomic.Pointer[prometheus.Counter], len(c.operations.names)*len(c.specs.names))
 	return c
