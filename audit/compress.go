@@ -29,8 +29,8 @@ const (
 )
 
 var (
-	errNoRoom  = errors.New("there is no room, which the removal of files may make")
-	errAnother = errors.New("it is not what the file had from which it was made")
+	errNoRoom  = errors.New("there is no room; removing old files may free some")
+	errAnother = errors.New("it differs from the original file")
 )
 
 // compress makes compressed files of the rotated ones, from the oldest on. The newest one stays plain: who follows the records in the

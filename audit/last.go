@@ -65,7 +65,7 @@ func (s *FileSink) find() (Found, error) {
 }
 
 // findInFile looks for the end of the chain in the file alone, which need not be open for writing, nor be there. size is -1 when it
-// is no regular file, in which nothing is looked for.
+// is not a regular file, in which nothing is looked for.
 func (s *FileSink) findInFile() (found Found, size int64, err error) {
 	f := s.out
 	if f == nil {

@@ -16,7 +16,7 @@ const maxLeft = 8
 
 var (
 	errLacks  = errors.New("the sink does not have the record")
-	errNoDisk = errors.New("the sink is no regular file")
+	errNoDisk = errors.New("the sink is not a regular file")
 )
 
 // secure returns nil as soon as a sink that can has record seq, and everything that it took before, on its disk: a head is

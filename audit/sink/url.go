@@ -110,13 +110,13 @@ func (u *URL) parseSyslog(text string) error {
 	u.Addr = net.JoinHostPort(strings.ToLower(host), port)
 	query, err := url.ParseQuery(parsed.RawQuery)
 	if err != nil {
-		return errors.New("what is behind the question mark is not name=value&name=value")
+		return errors.New("the query is not name=value&name=value")
 	}
 	for name, values := range query {
 		to := map[string]*string{"ca_file": &u.CAFile, "cert_file": &u.CertFile, "key_file": &u.KeyFile}[name]
 		switch {
 		case u.Kind != SyslogTLS:
-			return fmt.Errorf("%s has no certificates: nothing stands behind the port", u.Kind)
+			return fmt.Errorf("%s has no certificates: remove everything after the port", u.Kind)
 		case to == nil:
 			return fmt.Errorf("%q is not one of ca_file, cert_file, key_file", name)
 		case len(values) != 1 || values[0] == "" || strings.ContainsRune(values[0], 0):

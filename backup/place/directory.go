@@ -25,7 +25,7 @@ const (
 )
 
 // ErrNoSpace is why a file is given up before the disk is full.
-var ErrNoSpace = errors.New("no space is left on the disk but what is spared for others")
+var ErrNoSpace = errors.New("no space is left on the disk except the reserve")
 
 // Put implements Place.
 func (d Directory) Put(ctx context.Context, name string, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {

@@ -121,7 +121,7 @@ func save(ctx context.Context, c *client.Client, file string) (s *snapshotAnswer
 	err = place.Directory{Path: filepath.Dir(file)}.Put(ctx, filepath.Base(file), func(w io.Writer) error { return c.SaveSnapshot(ctx, w) },
 		func(r io.ReaderAt, size int64) (err error) {
 			if _, s, err = readSnapshot(r, size, file, true); err != nil {
-				err = fmt.Errorf("what was saved is damaged; save again: %w", err)
+				err = fmt.Errorf("the saved backup is damaged; save again: %w", err)
 			}
 			return err
 		})

@@ -94,7 +94,7 @@ func (r *Replica) join(ctx context.Context, applicant roster.Node) error {
 		return err
 	}
 	if !transport.ValidName(applicant.Name) {
-		return rpc.Errorf(rpc.KindInvalid, "%q is no name of a node", applicant.Name)
+		return rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", applicant.Name)
 	}
 	if err := g.entry.Acquire(ctx, 1); err != nil {
 		return r.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
@@ -447,7 +447,7 @@ func (r *Replica) admin(ctx context.Context, q adminRequest) (uint64, error) {
 		return 0, err
 	}
 	if !transport.ValidName(q.Name) {
-		return 0, rpc.Errorf(rpc.KindInvalid, "%q is no name of a node", q.Name)
+		return 0, rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", q.Name)
 	}
 	v := r.fsm.View()
 	n, revision, known := r.member(v, q.Name)

@@ -149,14 +149,14 @@ func (a commands) untag(k *kind) *cobra.Command {
 }
 
 func (a commands) boundary(k *kind) *cobra.Command {
-	return cli.Group("boundary", "Bound what a "+k.noun+" may do",
+	return cli.Group("boundary", "Manage a "+k.noun+"'s permissions boundary",
 		"A permissions boundary is a managed policy. What it does not allow, the "+k.noun+" may not do, whatever its other policies say.",
 		a.boundaryPut(k), a.boundaryDelete(k))
 }
 
 func (a commands) boundaryPut(k *kind) *cobra.Command {
 	r := &kms.PutBoundaryRequest{}
-	cmd := &cobra.Command{Use: "put NAME POLICY-ARN", Short: "Bound a " + k.noun + " by a managed policy",
+	cmd := &cobra.Command{Use: "put NAME POLICY-ARN", Short: "Set a " + k.noun + "'s permissions boundary",
 		Example: fmt.Sprintf("  lockstep %s boundary put %s arn:aws:iam::111122223333:policy/limits", k.noun, k.sample)}
 	return cli.Command(a.App, cmd, k.bound, r, cli.Into(&r.Name, &r.PermissionsBoundary), cli.Say(func() string { return r.Name + " is bounded by " + r.PermissionsBoundary + "." }))
 }

@@ -20,7 +20,7 @@ func (a commands) role() *cobra.Command {
 		listAll(a, k, cli.Answering(kms.OpListRoles, (*client.Client).ListRoles), func(all *kms.ListRolesAnswer) (*[]kms.IdentityEntry, *string) {
 			return &all.Roles, &all.NextMarker
 		}),
-		a.erase(k, "It must have no policies any more."),
+		a.erase(k, "Remove its policies first."),
 		a.roleUpdate(), a.roleTrust(), a.revokeSessions(),
 		a.tag(k), a.untag(k), a.policies(k), a.boundary(k))
 }

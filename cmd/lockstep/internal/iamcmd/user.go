@@ -19,7 +19,7 @@ func (a commands) user() *cobra.Command {
 		listAll(a, k, cli.Answering(kms.OpListUsers, (*client.Client).ListUsers), func(all *kms.ListUsersAnswer) (*[]kms.IdentityEntry, *string) {
 			return &all.Users, &all.NextMarker
 		}),
-		a.erase(k, "It must have no access keys, policies and groups any more."),
+		a.erase(k, "Remove its access keys, policies and group memberships first."),
 		a.tag(k), a.untag(k), a.policies(k), a.boundary(k), a.userGroups())
 }
 
@@ -61,7 +61,7 @@ func (a commands) group() *cobra.Command {
 		listAll(a, k, cli.Answering(kms.OpListGroups, (*client.Client).ListGroups), func(all *kms.ListGroupsAnswer) (*[]kms.IdentityEntry, *string) {
 			return &all.Groups, &all.NextMarker
 		}),
-		a.erase(k, "It must have no users and policies any more."),
+		a.erase(k, "Remove its users and policies first."),
 		a.member("add-user", "Add a user to a group", " is in ", cli.Answerless(kms.OpAddUserToGroup, (*client.Client).AddUserToGroup)),
 		a.member("remove-user", "Remove a user from a group", " is not in ", cli.Answerless(kms.OpRemoveUserFromGroup, (*client.Client).RemoveUserFromGroup)),
 		a.policies(k))

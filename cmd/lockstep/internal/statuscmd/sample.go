@@ -24,7 +24,7 @@ func parse(text []byte, at time.Time) (*sample, error) {
 	p := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := p.TextToMetricFamilies(bytes.NewReader(text))
 	if err != nil {
-		return nil, fmt.Errorf("what the node answered is no metrics")
+		return nil, fmt.Errorf("the node's response is not in a metrics format")
 	}
 	return &sample{at, families}, nil
 }
