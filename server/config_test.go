@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -80,7 +81,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 		{"intervals that Raft refuses", goodConfig + "raft: {snapshot_interval: 1ms}\n", []string{"snapshot_interval"}},
 		{"addresses that no node can tell", strings.Replace(goodConfig, "api_tls:", "api_addr: \"https://k\u00e4se:8200\"\napi_tls:", 1), []string{"api_addr"}},
 		{"places that are none", goodConfig + "issuer_hosts: [issuer.example, 10.0.0.0/8, \"https://issuer.example\"]\n", []string{"issuer_hosts: \"https://issuer.example\" is neither"}},
-		{"no provider", goodConfig + "auto_unseal: /etc/unseal.key\n", []string{"auto_unseal: a provider is file:PATH"}},
+		{"no provider", goodConfig + "auto_unseal: /etc/unseal.key\n", []string{"auto_unseal: a provider is aws-kms:KEY"}},
 		{"a key beside what it opens", goodConfig + "auto_unseal: file:/var/lib/lockstep/unseal.key\n", []string{"auto_unseal: a key file in data_dir"}},
 		{"metrics", goodConfig + "metrics_listen: here\nmetrics_token: short\nmetrics_keys: 1001\n", []string{"metrics_listen", "metrics_token", "metrics_keys"}},
 	}
@@ -340,6 +341,27 @@ func TestAuditFileStaysOutOfTheData(t *testing.T) {
 		text := strings.NewReplacer("/var/lib/lockstep", c.dir, "/var/log/lockstep/audit.jsonl", c.file).Replace(goodConfig)
 		if _, err := LoadConfig(writeConfig(t, text), noEnv, nil); (err != nil) != c.inside {
 			t.Errorf("%s with data in %s: %v", c.file, c.dir, err)
+		}
+	}
+}
+
+func TestLogConfig(t *testing.T) {
+	for _, row := range []struct {
+		levels []string
+		says   string
+	}{
+		{nil, ""},
+		{[]string{"raft=warn", "api=debug"}, ""},
+		{[]string{"raft"}, `log.levels[0]: "" is not one of`},
+		{[]string{"api=info", "raft=loud"}, `log.levels[1]: "loud" is not one of`},
+		{[]string{"nobody=info"}, `"nobody" is none of the components api, audit,`},
+		{[]string{"raft=info", "raft=warn"}, "raft has a level already"},
+	} {
+		var said []string
+		c := LogConfig{Level: "info", Format: "json", Levels: row.levels}
+		validateLog(c, func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) })
+		if got := strings.Join(said, "\n"); row.says == "" && got != "" || !strings.Contains(got, row.says) {
+			t.Errorf("%v: %q", row.levels, got)
 		}
 	}
 }
