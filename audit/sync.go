@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// syncer is a Sink that can bring what it has taken to where loss of power does not reach it.
+// syncer is a Sink that can make accepted records survive a power failure.
 type syncer interface{ Sync() error }
 
 // maxLeft is how many files that were left wait for a Sync; of more, the oldest is synced at once.
@@ -16,7 +16,7 @@ const maxLeft = 8
 
 var (
 	errLacks  = errors.New("the sink does not have the record")
-	errNoDisk = errors.New("the sink is no regular file")
+	errNoDisk = errors.New("the sink is not a regular file")
 )
 
 // secure returns nil as soon as a sink that can has record seq, and everything that it took before, on its disk: a head is

@@ -52,7 +52,7 @@ func (r *Replica) serveMembers(context.Context, empty) ([]Member, error) {
 	return r.membersSeen(g), nil
 }
 
-// membersSeen lists the members with what the leadership heard of them; nil: with what this node knows.
+// membersSeen lists the members as the leader sees them, or as this node does if g is nil.
 func (r *Replica) membersSeen(g *leadership) []Member {
 	records := roster.All(r.fsm.View())
 	leader := r.raft.LeaderName()
@@ -94,7 +94,7 @@ func (r *Replica) join(ctx context.Context, applicant roster.Node) error {
 		return err
 	}
 	if !transport.ValidName(applicant.Name) {
-		return rpc.Errorf(rpc.KindInvalid, "%q is no name of a node", applicant.Name)
+		return rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", applicant.Name)
 	}
 	if err := g.entry.Acquire(ctx, 1); err != nil {
 		return r.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
@@ -447,7 +447,7 @@ func (r *Replica) admin(ctx context.Context, q adminRequest) (uint64, error) {
 		return 0, err
 	}
 	if !transport.ValidName(q.Name) {
-		return 0, rpc.Errorf(rpc.KindInvalid, "%q is no name of a node", q.Name)
+		return 0, rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", q.Name)
 	}
 	v := r.fsm.View()
 	n, revision, known := r.member(v, q.Name)
