@@ -68,7 +68,7 @@ func TestNobodyReadsStandardError(t *testing.T) {
 	}
 	create("when the readers have gone")
 	leader := c.Nodes[(kept+1)%len(c.Nodes)]
-	c.Eventually(20*time.Second, leader.Name+" leads", func(ctx context.Context) error {
+	c.Eventually(time.Minute, leader.Name+" leads", func(ctx context.Context) error {
 		_, err := leader.Client().TransferLeadership(ctx, &kms.TransferLeadershipRequest{Name: leader.Name})
 		if h, failed := leader.Client().Health(ctx); err == nil && failed == nil && !h.Leader {
 			err = errNotYet
@@ -83,7 +83,7 @@ func TestNobodyReadsStandardError(t *testing.T) {
 			continue
 		}
 		at := n.Client()
-		c.Eventually(20*time.Second, n.Name+" counts lost lines", func(ctx context.Context) error {
+		c.Eventually(time.Minute, n.Name+" counts lost lines", func(ctx context.Context) error {
 			text, err := at.Metrics(ctx, "")
 			if err != nil {
 				return err

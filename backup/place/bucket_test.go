@@ -45,6 +45,7 @@ func TestStoresThatFail(t *testing.T) {
 	}{
 		"refuses": {func(w http.ResponseWriter, q *http.Request) bool {
 			if is(q, "PUT", "") {
+				_, _ = io.Copy(io.Discard, q.Body) // or the client may see a broken pipe before it sees the answer
 				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
 			}
 			return is(q, "PUT", "")
