@@ -43,7 +43,7 @@ type Config struct {
 	PeerTLS    TLSFiles `yaml:"peer_tls"`
 	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
 
-	StopDelay time.Duration `yaml:"stop_delay" help:"how long a node that is told to stop goes on serving the API while its health says 503, so that load balancers turn to other nodes; by default 0s on a development node"`
+	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
 
 	LevelSoak time.Duration `yaml:"level_soak" help:"how long every node must have run a new release before the cluster takes its level, after which no node can return to the release before; the leader's setting counts"`
 
@@ -51,7 +51,7 @@ type Config struct {
 
 	MetricsListen string `yaml:"metrics_listen" help:"address that serves GET /metrics over plain HTTP, to everybody who reaches it; none when empty"`
 	MetricsToken  string `yaml:"metrics_token" help:"bearer token for GET /metrics on the API's address; without one only a development node serves it there" secret:"true"`
-	MetricsKeys   int    `yaml:"metrics_keys" help:"how many keys, the most used ones, have a metric of their own; the others are added up in one. 0 names no key"`
+	MetricsKeys   int    `yaml:"metrics_keys" help:"how many of the most used keys get their own metric; all other keys share one"`
 
 	Partition         string   `yaml:"partition" help:"ARN partition"`
 	OperatorAccountID string   `yaml:"operator_account_id" help:"12-digit id of the account that init makes"`
@@ -102,7 +102,7 @@ type AuditConfig struct {
 	Sinks      []string      `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
 	Durability string        `yaml:"durability" help:"when a record counts as written: write (survives the process) or fsync (survives power loss)"`
 	Timeout    time.Duration `yaml:"timeout" help:"how long a sink may take for a record; after that it counts as failed"`
-	Require    int           `yaml:"require" help:"how many of the sinks must take a record before its answer leaves"`
+	Require    int           `yaml:"require" help:"how many sinks must accept a record before the response is sent"`
 
 	MaxSize    int64         `yaml:"max_size" help:"size in bytes at which the file is rotated; 0 is never"`
 	MaxAge     time.Duration `yaml:"max_age" help:"how often the file is rotated, counted from midnight UTC; 0 is never"`
@@ -115,7 +115,7 @@ type AuditConfig struct {
 type BackupConfig struct {
 	Schedule time.Duration `yaml:"schedule" help:"how often a backup is made, counted from midnight UTC; 0 is never"`
 	To       string        `yaml:"to" help:"directory, or s3://BUCKET/PREFIX, that takes the backups"`
-	Retain   time.Duration `yaml:"retain" help:"how long backups that were made by schedule are kept; the newest one always stays. 0 is for ever"`
+	Retain   time.Duration `yaml:"retain" help:"how long scheduled backups are kept; the newest one always stays. 0 is for ever"`
 }
 
 // LogConfig shapes the node's log on standard error.
@@ -139,7 +139,7 @@ type RaftConfig struct {
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"longest wait before followers hear of a commit on an idle log"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
-	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node looks whether it is time for a snapshot"`
+	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether a snapshot is due"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }
 

@@ -365,8 +365,8 @@ func TestPolicyLint(t *testing.T) {
 	}{
 		"right":          {write("trust.json", trust) + " --kind trust", "", 0, "", ""},
 		"standard input": {"--kind trust", trust, 0, "", ""},
-		"another kind":   {"--kind key", trust, 1, "<stdin>:1:", "lockstep: <stdin> is no valid key policy\n"},
-		"wrong":          {wrong, "", 1, wrong + ":3:27: ", "lockstep: " + wrong + " is no valid identity policy\n"},
+		"another kind":   {"--kind key", trust, 1, "<stdin>:1:", "lockstep: <stdin> is not a valid key policy\n"},
+		"wrong":          {wrong, "", 1, wrong + ":3:27: ", "lockstep: " + wrong + " is not a valid identity policy\n"},
 		"as JSON":        {wrong + " -o json", "", 1, `"column": 27`, "valid identity policy\n"},
 		"right as JSON":  {"--kind trust -o json", trust, 0, "{\n  \"problems\": []\n}\n", ""},
 		"unusual":        {unusual, "", 0, unusual + ":2:46: warning: ", ""},

@@ -26,7 +26,7 @@ func Bind(t *gate.Table) {
 	anchorUses(t.Uses)
 	rekeyUses(t.Uses)
 	unsealUses(t.Uses)
-	l.uses(t.Uses)
+	l.bind(t.Uses)
 	t.Answers[questionKeys] = gate.Answering(takeKeys)
 	t.Answers[questionCopies] = gate.Answering(answerCopies)
 	t.Answers[questionEvents] = gate.Answering(l.answerMember)

@@ -53,7 +53,7 @@ func tooManyEvents() error {
 	return kms.Errorf(kms.CodeThrottled, "Too many look-ups in the audit trail are under way; try again later.").RetryIn(time.Second)
 }
 
-func (l *lookups) uses(all map[*kms.Operation]*gate.Use) {
+func (l *lookups) bind(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpLookupEvents] = gate.Reading(checkLookupEvents, l.lookUp)
 	all[kms.OpDestructionStatus] = gate.Reading(gate.Unchecked, l.destructionStatus)
 }

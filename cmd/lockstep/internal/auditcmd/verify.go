@@ -24,15 +24,15 @@ func (c commands) verify() *cobra.Command {
 	var checkpoint string
 	cmd := &cobra.Command{
 		Use: "verify FILE...", Short: "Check that files hold the whole audit trail, offline", Args: cli.AtLeast("FILE"),
-		Long: `Checks audit files without asking a node: that every record stands in its node's hash chain, that the signatures of the
-heads are the node's, and that nothing is cut, edited, moved, dropped or repeated. The first bad record of each node is named.
+		Long: `Checks audit files offline: the hash chain of each node, and the signatures of its heads. It finds records that were cut, edited,
+moved, dropped or repeated, and names the first bad record of each node.
 
-FILE is a file, a directory, which means its *.jsonl and *.jsonl.gz, or a pattern. Files may be given in any order, be of several nodes
-and be compressed (.gz). Give those of one sink at a time: two sinks hold the same records.
+FILE is a file, a pattern, or a directory (its *.jsonl and *.jsonl.gz). Files may come in any order, from several nodes, and
+compressed. Give the files of one sink at a time, since two sinks hold the same records.
 
-With --checkpoint the trail must also reach the record that the cluster vouches for, and be signed with the keys that it names.
-Without one, records that are cut off at the end are not missed. What the trail explains itself (a sink that failed, a file that retention
-deleted, an unclean stop) is a remark. Exit status: 0 whole, 1 a fault was found or a file could not be read, 2 wrong use.`,
+With --checkpoint the trail must also reach the checkpoint's record, and be signed with the keys that it names. Without one,
+records missing at the end are not detected. A gap that the trail explains (a failed sink, a file deleted by retention, an unclean
+stop) is only a remark. Exit status: 0 intact, 1 a fault or an unreadable file, 2 wrong use.`,
 		Example: `  lockstep audit verify /var/log/lockstep
   lockstep audit verify --checkpoint checkpoint.json /var/log/lockstep/audit.jsonl /backup/audit-*.jsonl.gz
   lockstep audit verify --partial --sink file:/var/log/lockstep/audit.jsonl -o json audit-20261126T000000.000Z.jsonl`,

@@ -63,7 +63,7 @@ func (a commands) check(file, kind string) error {
 		}
 	})
 	if err == nil && wrong {
-		err = fmt.Errorf("%s is no valid %s policy", file, kind)
+		err = fmt.Errorf("%s is not a valid %s policy", file, kind)
 	}
 	return err
 }
