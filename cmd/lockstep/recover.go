@@ -20,6 +20,7 @@ type recoverAnswer struct {
 	Epoch      uint64     `json:"epoch"`
 	Term       uint64     `json:"last_term"`
 	Last       uint64     `json:"last_index"`
+	Heard      uint64     `json:"heard_index"` // the newest index that the node has heard of, at least Last
 	Changed    time.Time  `json:"last_change"`
 	Keys       int        `json:"keys"`
 	Without    []string   `json:"without"`               // the voters that are no members any more
@@ -50,7 +51,10 @@ directories still exists, put those back instead: nothing is lost then.
      that it was left behind, and serves nothing.
 
 What only the lost nodes had acknowledged is lost. A recovered node does not start while others of its
-cluster have a leader: then no majority was lost.`,
+cluster have a leader: then no majority was lost.
+
+LAST INDEX is the newest entry in the directory, and HEARD OF is the newest that the node knew any member
+to have. The cluster may have gone further without the node hearing of it.`,
 		Example: `  lockstep operator recover --dry-run --data-dir /kept/kms1 --data-dir /kept/kms2
   lockstep operator recover --data-dir /var/lib/lockstep/data`,
 		RunE: func(*cobra.Command, []string) error {
@@ -77,7 +81,9 @@ cluster have a leader: then no majority was lost.`,
 				answer.Epoch, answer.LeftBehind, answer.Recovered = done.Epoch, nil, true
 			}
 			return a.Print(answer, func(w io.Writer) {
-				cli.Pairs(w, "NODE", answer.Name, "LAST TERM", fmt.Sprint(answer.Term), "LAST INDEX", fmt.Sprint(answer.Last), "LAST CHANGE", answer.Changed, "KEYS", fmt.Sprint(answer.Keys), "WITHOUT", strings.Join(answer.Without, ", "))
+				cli.Pairs(w, "NODE", answer.Name, "LAST TERM", fmt.Sprint(answer.Term), "LAST INDEX", fmt.Sprint(answer.Last), "HEARD OF", fmt.Sprint(answer.Heard),
+					"LAST CHANGE", answer.Changed, "KEYS", fmt.Sprint(answer.Keys), "WITHOUT", strings.Join(answer.Without, ", "))
+				cli.Row(w, "LOST", answer.lost())
 				cli.Given(w, "LEFT BEHIND SINCE", answer.LeftBehind)
 				if answer.Recovered {
 					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
@@ -98,12 +104,21 @@ func recoverable(dir string) (recoverAnswer, error) {
 	if err != nil {
 		return recoverAnswer{}, err
 	}
-	r := recoverAnswer{Dir: dir, Name: found.Name, Epoch: found.Epoch, Term: found.Term, Last: kept.Last, Changed: kept.Changed(), Keys: kept.Keys(), Without: append([]string{}, found.Others...)}
+	r := recoverAnswer{Dir: dir, Name: found.Name, Epoch: found.Epoch, Term: found.Term, Last: kept.Last, Heard: max(kept.Last, found.Heard),
+		Changed: kept.Changed(), Keys: kept.Keys(), Without: append([]string{}, found.Others...)}
 	if found.Latest > found.Epoch {
 		since := offline.EpochTime(found.Latest)
 		r.LeftBehind = &since
 	}
 	return r, nil
+}
+
+// lost says what a recovery from this directory gives up.
+func (r recoverAnswer) lost() string {
+	if r.Heard > r.Last {
+		return fmt.Sprintf("the changes after index %d, which reached at least index %d", r.Last, r.Heard)
+	}
+	return fmt.Sprintf("any changes after index %d; this node heard of none", r.Last)
 }
 
 // isLater reports whether r has a later state than s. Logs of one epoch are compared as an election does; of different ones, only the time tells.
@@ -130,9 +145,9 @@ func (a commands) latest(dirs []string) error {
 	}
 	all.Latest = dirs[best]
 	return a.Print(all, func(w io.Writer) {
-		cli.Row(w, "DATA DIRECTORY", "NODE", "EPOCH", "LAST TERM", "LAST INDEX", "LAST CHANGE", "KEYS")
+		cli.Row(w, "DATA DIRECTORY", "NODE", "EPOCH", "LAST TERM", "LAST INDEX", "HEARD OF", "LAST CHANGE", "KEYS")
 		for _, r := range all.Directories {
-			cli.Row(w, r.Dir, r.Name, r.Epoch, r.Term, r.Last, r.Changed, r.Keys)
+			cli.Row(w, r.Dir, r.Name, r.Epoch, r.Term, r.Last, r.Heard, r.Changed, r.Keys)
 		}
 		cli.Row(w, "")
 		cli.Row(w, "LATEST", all.Latest)
@@ -144,8 +159,8 @@ func (a commands) agree(r recoverAnswer, yes bool) error {
 	if yes || !a.Asks() {
 		return nil
 	}
-	typed, err := a.Ask(fmt.Sprintf("Node %s becomes a cluster of its own, with %d keys, as of index %d.\nWhat only %s had is lost. Type %s to go on: ",
-		r.Name, r.Keys, r.Last, strings.Join(r.Without, ", "), r.Name))
+	typed, err := a.Ask(fmt.Sprintf("Node %s becomes a cluster of its own, with %d keys, as of index %d.\nWhat only %s had is lost: %s.\nType %s to go on: ",
+		r.Name, r.Keys, r.Last, strings.Join(r.Without, ", "), r.lost(), r.Name))
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ type Recovery struct {
 	Epoch  uint64   // in which the log began
 	Latest uint64   // the latest epoch that the node has heard of: above Epoch when it was left behind
 	Term   uint64   // of the last entry: in one epoch the directory with the highest one is furthest, of several that with the highest last index
+	Heard  uint64   // the highest index that any member is remembered to have applied; 0 in a directory of release 1
 	Others []string // voters that the cluster had beside it
 }
 
@@ -75,6 +76,9 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (Recovery, err
 	}
 	r.Epoch, r.Latest = dir.Epochs()
 	r.Epoch = max(fsm.FirstEpoch, r.Epoch)
+	if r.Heard, err = heard(log); err != nil {
+		return Recovery{}, err
+	}
 	if r.Term, err = lastTerm(log, snapshots); err != nil || !do {
 		return r, err
 	}
@@ -156,6 +160,24 @@ func lastTerm(log *storage.LogStore, snapshots *storage.SnapshotStore) (uint64, 
 	var entry raft.Log
 	err = log.GetLog(last, &entry)
 	return entry.Term, err
+}
+
+// heard returns the highest index that this node remembers any member to have applied. Members report it only now and then, so the cluster
+// may have gone further.
+func heard(log *storage.LogStore) (uint64, error) {
+	body, err := log.Noted(memoryKey)
+	if err != nil || body == nil {
+		return 0, err
+	}
+	m, err := decodeMemory(body)
+	if err != nil {
+		return 0, err
+	}
+	index := m.Applied
+	for _, other := range m.Others {
+		index = max(index, other.Applied)
+	}
+	return index, nil
 }
 
 // forgive ends a doubt about the node's own memory: a person has decided that its data is what counts.
