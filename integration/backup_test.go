@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -84,11 +87,11 @@ func (s *transcript) withoutSessions() *transcript {
 	return kept
 }
 
-// TestAllDisksAreLost destroys every data directory under load, and restores the cluster from its last backup: everything that was made before
-// is there, and every ciphertext decrypts.
+// TestAllDisksAreLost kills every node under load, destroys the data directories, and restores the cluster from its last backup:
+// everything that was made before is there, and every ciphertext decrypts.
 func TestAllDisksAreLost(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{TLS: true, Config: worldly})
+	c := cluster.Start(t, cluster.Options{Processes: true, TLS: true, Config: worldly})
 	o := operator{t, c, t.TempDir(), nil}
 	w := newWorld(t, c, oidctest.New(t))
 	key := createKey(t, c.Client(), "under load")
@@ -102,8 +105,12 @@ func TestAllDisksAreLost(t *testing.T) {
 	l.end(t)
 	late := createKey(t, c.Client(), "made after the backup")
 
-	c.Stop()
+	l = cryptoLoad(key, c.Nodes...) // its requests fail once the nodes are dead
+	t.Cleanup(l.halt)
+	l.progress(c, "before the nodes are killed")
+	c.Kill()
 	began := time.Now()
+	l.halt()
 	for _, n := range c.Nodes {
 		n.Wipe()
 		n.Start()
@@ -119,7 +126,7 @@ func TestAllDisksAreLost(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.WaitServing()
 	}
-	t.Logf("restored after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("all nodes serve again %v after they were killed", time.Since(began).Round(time.Millisecond))
 	for _, n := range c.Nodes {
 		w.withoutSessions().askAgain(t, c, n)
 		d, err := n.Client().Decrypt(background(t), &kms.DecryptRequest{CiphertextBlob: early.CiphertextBlob})
@@ -142,6 +149,42 @@ func TestAllDisksAreLost(t *testing.T) {
 	}
 	createKey(t, c.Client(), "the cluster goes on")
 	oneCluster(t, c)
+}
+
+// TestRestoreNeedsInitToken restores into a fresh cluster through a reverse proxy, whose callers count as remote. Both staging and the switch need
+// the init_token, and a node that has none refuses everyone.
+func TestRestoreNeedsInitToken(t *testing.T) {
+	t.Parallel()
+	old := rekeyingOf(t, cluster.Options{Nodes: 1})
+	file := filepath.Join(t.TempDir(), "backup")
+	old.done("lockstep operator snapshot save "+file, nil)
+	old.c.Stop()
+
+	for _, token := range []string{"", "the-token-of-the-configuration"} {
+		c := cluster.Start(t, cluster.Options{Nodes: 1, Empty: true, Config: func(_ int, c *server.Config) { c.InitToken = token }})
+		node, err := url.Parse(c.Leader().APIAddr)
+		check(t, err)
+		proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(node)) // it adds X-Forwarded-For
+		t.Cleanup(proxy.Close)
+		remote, err := client.New(client.Config{Addrs: []string{proxy.URL}})
+		check(t, err)
+		stage := strings.Repeat("0", 32)
+		for _, wrong := range []kms.SensitiveString{"", "another-token-entirely"} {
+			mustCode(t, remote.StageSnapshot(background(t), &kms.StageSnapshotRequest{Stage: stage, Data: []byte{0}, InitToken: wrong}), kms.CodeAccessDenied)
+			_, err := remote.RestoreSnapshot(background(t), &kms.RestoreSnapshotRequest{Stage: stage, Parts: 1, Proof: []byte{0}, KeyShares: secrets(old.c.Shares), InitToken: wrong})
+			mustCode(t, err, kms.CodeAccessDenied)
+		}
+		r, restore := &rekeying{t, c, old.ciphertext}, "lockstep operator snapshot restore "+file+" --addr "+proxy.URL
+		if said, err := r.run(restore, old.c.Shares); err == nil || !strings.Contains(said, "init_token") {
+			t.Fatalf("without the token: %v: %s", err, said)
+		}
+		if token != "" {
+			r.done(restore+" --init-token "+token, old.c.Shares)
+			c.Shares, c.AccessKeyID, c.SecretAccessKey = old.c.Shares, old.c.AccessKeyID, old.c.SecretAccessKey
+			c.Unseal()
+			r.decrypts()
+		}
+	}
 }
 
 // TestDirectoriesOfBeforeARestore restores a cluster into empty nodes, and then starts two of the three with the directories that they had before. These

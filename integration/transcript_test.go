@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -69,8 +71,20 @@ func (s *transcript) client(t *testing.T, c *cluster.Cluster, as string) *http.C
 	return s.clients[as]
 }
 
-// send sends a question's request to a node.
+// send sends a question's request to a node. Like a client, it tries again while the node cannot confirm that it is up to date.
 func (s *transcript) send(t *testing.T, c *cluster.Cluster, n *cluster.Node, q *question) (status int, answer any) {
+	t.Helper()
+	unconfirmed := map[string]any{"error": map[string]any{"code": "cannot_confirm"}}
+	c.Eventually(time.Minute, q.Call+" to "+n.Name, func(context.Context) error {
+		if status, answer = s.sendOnce(t, c, n, q); missing(unconfirmed, answer, "") == "" {
+			return notYet("%v", answer)
+		}
+		return nil
+	})
+	return status, answer
+}
+
+func (s *transcript) sendOnce(t *testing.T, c *cluster.Cluster, n *cluster.Node, q *question) (status int, answer any) {
 	t.Helper()
 	method, path, _ := strings.Cut(q.Call, " ")
 	h, err := http.NewRequestWithContext(background(t), method, n.APIAddr+path, bytes.NewReader(q.Body))

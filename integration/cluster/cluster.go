@@ -387,6 +387,25 @@ func (c *Cluster) Stop() {
 	wg.Wait()
 }
 
+// Kill sends SIGKILL to every running process before it waits for any, so that none has time to react to the death of another.
+func (c *Cluster) Kill() {
+	var dying []chan struct{}
+	for _, n := range c.Nodes {
+		n.mu.Lock()
+		if n.cmd != nil {
+			n.cmd.Process.Kill()
+			dying = append(dying, n.done)
+		}
+		n.mu.Unlock()
+	}
+	if len(dying) == 0 {
+		c.TB.Fatal("no node is a running process")
+	}
+	for _, done := range dying {
+		<-done
+	}
+}
+
 // Init initializes the cluster through the first node that takes it.
 func (c *Cluster) Init() {
 	c.TB.Helper()
