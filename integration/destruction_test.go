@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -14,6 +15,7 @@ import (
 // removed. A node that does not answer is not known to have nothing.
 func TestDestruction(t *testing.T) {
 	t.Parallel()
+	cluster.Binary(t) // built before any deadline runs
 	s := startScheduled(t, func(i int, c *server.Config) {
 		c.Raft.TrailingLogs, c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 10, 10, 50*time.Millisecond
 		if i == 0 {
@@ -58,6 +60,17 @@ func TestDestruction(t *testing.T) {
 	if k := a.Keys[0]; k.Keyring != kms.KeyringPresent || k.InUse || a.Nodes[0].Backups == nil {
 		t.Errorf("%+v", a)
 	}
+	lines := destructionCommands(t)
+	for i, want := range []string{"3 nodes", "may be there"} {
+		line := strings.ReplaceAll(lines[i], "1234abcd-12ab-34cd-56ef-1234567890ab", key)
+		s.Eventually(time.Minute, line, func(ctx context.Context) error {
+			said, err := command(ctx, t, s.Cluster, strings.Fields(line)[1:]...)
+			if err != nil || !strings.Contains(said, key) || !strings.Contains(said, want) {
+				return notYet("%v: %s", err, said)
+			}
+			return nil
+		})
+	}
 	for i := range 60 {
 		createKey(t, cl, string(rune('a'+i%26)))
 	}
@@ -65,4 +78,14 @@ func TestDestruction(t *testing.T) {
 	gone := s.Followers()[0]
 	check(t, gone.Stop())
 	until("a node that is stopped", func(left string) bool { return strings.Contains(left, gone.Name+" it does not answer\n") })
+}
+
+// destructionCommands returns the two commands of docs/operations/destruction.md: for all deleted keys, and for one.
+func destructionCommands(t *testing.T) []string {
+	t.Helper()
+	lines := pageBlock(t, "../docs/operations/destruction.md", "# What is left of a deleted key")
+	if len(lines) != 2 {
+		t.Fatalf("the page has %q", lines)
+	}
+	return lines
 }

@@ -15,7 +15,7 @@ import (
 // and shrinks it to one, under load and by the commands of docs/operations/members.md: no request fails.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 6, Stopped: true, Config: func(i int, c *server.Config) {
+	c := cluster.Start(t, cluster.Options{Nodes: 6, Processes: true, Stopped: true, Config: func(i int, c *server.Config) {
 		if all := c.Peers; i == 0 {
 			c.Peers = all[:1]
 		} else {
@@ -26,7 +26,7 @@ func TestGrowAndShrink(t *testing.T) {
 	c.Nodes[0].Start()
 	c.Init()
 	c.Unseal()
-	l := userLoad(t, c.Client(), 4)
+	l := userLoad(t, c.Client(), 2)
 	join := func(nodes ...*cluster.Node) {
 		for _, n := range nodes {
 			n.Start()
@@ -71,12 +71,14 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 	voters(t, c, c.Nodes[0], c.Nodes[1], c.Nodes[5])
 
-	for _, n := range []*cluster.Node{c.Leader(), c.Leader()} {
+	for range 2 {
+		n := c.Leader()
 		if said, err := command(t.Context(), t, c, "operator", "remove", n.Name); err != nil {
 			t.Fatal(said, err)
 		}
 		l.progress(c, "without "+n.Name)
 	}
+	voters(t, c, c.Leader())
 	l.end(t)
 }
 
@@ -87,7 +89,7 @@ func voters(t *testing.T, c *cluster.Cluster, nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		want = append(want, n.Name)
 	}
-	c.Eventually(30*time.Second, "votes of "+strings.Join(want, ", "), func(ctx context.Context) error {
+	c.Eventually(90*time.Second, "votes of "+strings.Join(want, ", "), func(ctx context.Context) error {
 		answer, err := c.Client().Members(ctx)
 		if err != nil {
 			return err

@@ -18,13 +18,28 @@ import (
 // docs/operations/lost-majority.md, command for command.
 func TestOneDirectoryIsLeft(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	commands := inlineCommands(t, "operations/lost-majority.md", "Recovering from one node")
+	if len(commands) != 3 {
+		t.Fatalf("the page has %q", commands)
+	}
+	findLatest, compare, recoverOne := commands[0], commands[1], commands[2]
+	run := func(into any, command []string, dir, other string) {
+		t.Helper()
+		var args []string
+		for _, word := range command {
+			args = append(args, strings.NewReplacer("DIR", dir, "OTHER", other).Replace(word))
+		}
+		says(t, into, args...)
+	}
+	c := cluster.Start(t, cluster.Options{Processes: true})
 	early := createKey(t, c.Client(), "all three have it")
-	left, behind := c.Followers()[0], c.Followers()[1]
+	followers := c.Followers()
+	left, behind := followers[0], followers[1]
+	c.Eventually(20*time.Second, "all have the first key", func(ctx context.Context) error { return roundTrip(ctx, early, left.Client(), behind.Client()) })
 	check(t, behind.Stop())
 	late := createKey(t, c.Client(), "two have it")
 	c.Eventually(20*time.Second, "the follower has the key, too", func(context.Context) error { return roundTrip(background(t), late, left.Client(), left.Client()) })
-	c.Stop()
+	c.Kill()
 
 	for _, n := range c.Nodes {
 		check(t, os.Rename(n.DataDir(), n.DataDir()+".kept"))
@@ -34,6 +49,7 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 		Name      string
 		Epoch     uint64
 		Last      uint64 `json:"last_index"`
+		Heard     uint64 `json:"heard_index"`
 		Keys      int
 		Without   []string
 		Recovered bool
@@ -42,12 +58,12 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 		Latest      string
 		Directories []struct{ Name string }
 	}
-	says(t, &all, "operator", "recover", "--dry-run", "--data-dir", other, "--data-dir", furthest)
+	run(&all, findLatest, other, furthest)
 	if all.Latest != furthest || len(all.Directories) != 2 || all.Directories[0].Name != behind.Name {
 		t.Errorf("of two directories it says %+v", all)
 	}
 	says(t, &seen, "operator", "recover", "--data-dir", furthest, "--dry-run")
-	if seen.Name != left.Name || seen.Keys != 2 || len(seen.Without) != 2 || seen.Recovered {
+	if seen.Name != left.Name || seen.Keys != 2 || seen.Heard < seen.Last || len(seen.Without) != 2 || seen.Recovered {
 		t.Errorf("a dry run says %+v", seen)
 	}
 	var compared struct {
@@ -56,13 +72,13 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 			OnlyHere int `json:"only_here"`
 		}
 	}
-	says(t, &compared, "operator", "fsck", furthest, "--compare", other)
+	run(&compared, compare, furthest, other)
 	if text, _ := json.Marshal(compared); !strings.Contains(string(text), `{"Kind":"key","only_here":1}`) {
 		t.Errorf("compared with the one behind: %s", text)
 	}
 
 	check(t, os.CopyFS(left.DataDir(), os.DirFS(furthest)))
-	says(t, &seen, "operator", "recover", "--data-dir", left.DataDir())
+	run(&seen, recoverOne, left.DataDir(), "")
 	if !seen.Recovered || seen.Epoch <= fsm.FirstEpoch {
 		t.Errorf("recover says %+v", seen)
 	}
@@ -76,6 +92,7 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 			n.WaitServing()
 		}
 	}
+	voters(t, c, c.Nodes...)
 	oneCluster(t, c)
 	for _, key := range []string{early, late} {
 		if err := roundTrip(background(t), key, left.Client(), behind.Client()); err != nil {

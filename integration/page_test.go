@@ -38,6 +38,21 @@ func followIn(t *testing.T, c *cluster.Cluster, dir, file, section string, block
 	return said.String()
 }
 
+// inlineCommands returns the arguments of the commands that a section of a page under docs quotes in its text.
+func inlineCommands(t *testing.T, file, section string) (all [][]string) {
+	t.Helper()
+	page, err := os.ReadFile("../docs/" + file)
+	check(t, err)
+	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	for i, span := range strings.Split(text, "`") {
+		if words := strings.Fields(span); i%2 == 1 && len(words) > 1 && words[0] == "lockstep" {
+			all = append(all, words[1:])
+		}
+	}
+	return all
+}
+
 // command runs the product's command line as the operator of a cluster, and returns all that it says.
 func command(ctx context.Context, t *testing.T, c *cluster.Cluster, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, cluster.Binary(t), args...)

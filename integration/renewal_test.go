@@ -293,7 +293,7 @@ func TestRenewalBesideRelease1(t *testing.T) {
 // TestNewCAByItsPage replaces the CA of a running cluster by the commands of docs/operations/certificates.md, and the certificates keep their keys.
 func TestNewCAByItsPage(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := cluster.Start(t, cluster.Options{Processes: true})
 	const page, section = "operations/certificates.md", "Rotating the CA"
 	dir := t.TempDir()
 	check(t, c.CA.Save(filepath.Join(dir, "ca")))
@@ -348,9 +348,11 @@ func TestNewCAByItsPage(t *testing.T) {
 	oneCluster(t, c)
 }
 
+// copyFile replaces a file in one step, because a node may be reading it.
 func copyFile(t *testing.T, from, to string) {
 	t.Helper()
 	content, err := os.ReadFile(from)
 	check(t, err)
-	check(t, os.WriteFile(to, content, 0o600))
+	check(t, os.WriteFile(to+".new", content, 0o600))
+	check(t, os.Rename(to+".new", to))
 }
