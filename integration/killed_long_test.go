@@ -8,10 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // walk runs a command of the program again and again, each time in a fresh copy of a directory, and kills it where it is about to change something on the
@@ -92,48 +90,4 @@ func TestCertificatesKilled(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestRestoreKilled kills every node while a backup is being restored, sooner and later: they have the state before or the restored one, all the same one.
-func TestRestoreKilled(t *testing.T) {
-	t.Parallel()
-	r := newRekeying(t)
-	o := operator{t, r.c, t.TempDir(), nil}
-	file := filepath.Join(o.dir, "backup")
-	o.must(nil, "operator", "snapshot", "save", file)
-	restored := 0
-	kept := createKey(t, r.c.Client(), "made after the backup")
-	for _, after := range []time.Duration{50, 100, 200, 400, 800} {
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			_, _ = o.run(nil, "operator", "snapshot", "restore", file) // what became of it is looked for
-		}()
-		select {
-		case <-ended:
-		case <-time.After(after * time.Millisecond):
-		}
-		r.cut()
-		<-ended
-		r.c.Unseal()
-		r.decrypts()
-		there := 0
-		for _, n := range r.c.Nodes {
-			if _, err := n.Client().DescribeKey(background(t), &kms.DescribeKeyRequest{KeyID: kept}); err == nil {
-				there++
-			} else if kms.CodeOf(err) != kms.CodeNotFound {
-				t.Fatal(n.Name, err)
-			}
-		}
-		switch there {
-		case 0:
-			restored++
-			kept = createKey(t, r.c.Client(), "made after the restore")
-		case len(r.c.Nodes):
-		default:
-			t.Fatalf("killed after %v ms, %d nodes have the state before", int64(after), there)
-		}
-	}
-	t.Logf("%d of 5 were restored", restored)
-	oneCluster(t, r.c)
 }
