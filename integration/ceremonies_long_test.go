@@ -5,6 +5,8 @@ package integration
 import (
 	"context"
 	"encoding/json"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -117,6 +119,20 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		}
 		return nil
 	})
+	step("auto-unseal", r.setUpAutoUnseal)
+	step("a scheduled backup", r.scheduleBackups)
+	step("the destruction status", func() {
+		c.Eventually(time.Minute, "every node reports its copies", func(context.Context) error {
+			var s kms.DestructionStatusAnswer
+			said, err := r.run(destructionCommands(t)[0]+" -o json", nil)
+			if err != nil || json.Unmarshal([]byte(said), &s) != nil || len(s.Nodes) != len(c.Nodes) ||
+				slices.ContainsFunc(s.Nodes, func(n kms.NodeCopies) bool { return n.Reason != "" || n.Log == nil }) ||
+				!slices.ContainsFunc(s.Nodes, func(n kms.NodeCopies) bool { return n.Backups != nil }) {
+				return notYet("%v: %s", err, said)
+			}
+			return nil
+		})
+	})
 	step("a lost majority", func() {
 		c.Stop()
 		var seen struct{ Recovered bool }
@@ -160,4 +176,38 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		}
 	})
 	oneCluster(t, c)
+}
+
+// reconfigure restarts all nodes with a changed configuration.
+func (r *rekeying) reconfigure(change func(*server.Config)) {
+	r.c.Stop()
+	for _, n := range r.c.Nodes {
+		cfg := n.Config
+		change(&cfg)
+		n.Configure(cfg)
+		n.Start()
+	}
+	r.c.Unseal()
+}
+
+// setUpAutoUnseal follows docs/operations/auto-unseal.md with a key file, and waits for the nodes to unseal themselves after a power cut.
+func (r *rekeying) setUpAutoUnseal() {
+	const page = "../docs/operations/auto-unseal.md"
+	file := filepath.Join(r.t.TempDir(), "unseal.key")
+	r.done(strings.ReplaceAll(pageBlock(r.t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
+	r.reconfigure(func(c *server.Config) { c.AutoUnseal = "file:" + file })
+	r.retry("lockstep operator auto-unseal add")
+	r.cut()
+	for _, n := range r.c.Nodes {
+		unsealState(r.c, n, kms.AutoUnsealReady)
+	}
+}
+
+// scheduleBackups turns scheduled backups on, and checks the first one with the commands of docs/operations/backups.md.
+func (r *rekeying) scheduleBackups() {
+	dir := r.t.TempDir()
+	r.reconfigure(func(c *server.Config) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, dir })
+	for _, line := range pageBlock(r.t, "../docs/operations/backups.md", "## Scheduled backups") {
+		r.retry(strings.ReplaceAll(line, "/srv/lockstep-backups", dir))
+	}
 }
