@@ -194,7 +194,7 @@ func (p *powerCuts) reopen() {
 	p.t.Helper()
 	p.c.Eventually(2*time.Minute, "every node works", func(ctx context.Context) error {
 		for _, n := range p.c.Nodes {
-			n.Unseal() // each time: a node that is unsealed while it replays its log seals itself when it comes to a restore
+			n.Unseal() // each time: a restore that was cut off may be committed only now, and seals the nodes
 		}
 		made, err := p.c.Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		if err != nil {

@@ -3,13 +3,18 @@ package integration
 import (
 	"context"
 	"log/slog"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/storage"
 )
 
 // stallsAt is a log that holds up the writer of one message until a context ends.
@@ -60,4 +65,44 @@ func TestNodesOpenTogether(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.WaitServing()
 	}
+}
+
+// A node that has the seal configuration but not the end of the log takes no share yet: a rekey or a restore may follow.
+func TestNodeCatchesUpBeforeItUnseals(t *testing.T) {
+	t.Parallel()
+	behind, catchUp := context.WithCancel(t.Context())
+	defer catchUp()
+	var stalled atomic.Bool
+	c := cluster.Start(t, cluster.Options{
+		Config: func(_ int, c *server.Config) {
+			c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 1, 50*time.Millisecond
+		},
+		Seams: func(i int, s *server.Seams) {
+			s.Log.Ticks = make(chan time.Time) // a slow disk, not one that hangs
+			s.Log.Wrap = func(inner storage.Store) storage.Store {
+				return ambushedStore{inner, func([]*raft.Log) {
+					if i == 2 && stalled.Load() {
+						<-behind.Done()
+					}
+				}}
+			}
+		}})
+	late := c.Nodes[2]
+	check(t, late.Stop())
+	c.Eventually(time.Minute, "a change without the node", func(ctx context.Context) error {
+		_, err := c.Client().CreateKey(ctx, &kms.CreateKeyRequest{})
+		return err
+	})
+	stalled.Store(true)
+	late.Start()
+	c.Eventually(30*time.Second, "the share to be put off", func(ctx context.Context) error {
+		_, err := late.Client().Unseal(background(t), client.UnsealRequest{Share: kms.SensitiveString(c.Shares[4])})
+		if err == nil || !strings.Contains(err.Error(), "still catching up") {
+			return notYet("%v", err)
+		}
+		return nil
+	})
+	catchUp()
+	late.Unseal()
+	late.WaitServing()
 }

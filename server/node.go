@@ -170,12 +170,9 @@ func (n *node) Unseal(ctx context.Context, who sys.Caller, share string, cluster
 }
 
 func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt string) (*sys.UnsealAnswer, error) {
-	c, revision, err := n.sealConfig()
+	c, err := n.configToUnseal(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if revision == 0 {
-		return nil, n.errNoSealConfig()
 	}
 	p, open, err := n.submit(ctx, c, share, attempt, 0)
 	if cluster && (err == nil || kms.CodeOf(err) == kms.CodeShareDuplicate) {
@@ -194,6 +191,21 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 		p.Progress = n.relay.Held()
 	}
 	return &sys.UnsealAnswer{SealStatus: n.status(c, p), AttemptID: p.AttemptID}, nil
+}
+
+// configToUnseal returns the configuration that judges a share. A node that is still catching up after its start waits first: it would refuse
+// the shares of a later rekey, or unseal only to be sealed by a later restore. Without a leader it goes by what it has.
+func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
+	if st := n.replica.Status(); st.Lag < 0 && st.LeaderName != "" && n.replica.Sound() == nil {
+		if err := n.replica.Confirm(ctx); err != nil {
+			return seal.Config{}, kms.Errorf(kms.CodeUnavailable, "This node is still catching up with the cluster; give the share again in a moment.").WithCause(err)
+		}
+	}
+	c, revision, err := n.sealConfig()
+	if err == nil && revision == 0 {
+		err = n.errNoSealConfig()
+	}
+	return c, err
 }
 
 // submit gives this node one share, which was given to the cluster that long ago; on a node that has

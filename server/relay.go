@@ -47,10 +47,7 @@ func (e rpcError) RPCCode() string { return string(e.err.Code) }
 func (n *node) handlePeers() {
 	n.transport.Handle(methodShare, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		defer secret.Wipe(payload)
-		c, revision, err := n.sealConfig()
-		if err == nil && revision == 0 {
-			err = n.errNoSealConfig()
-		}
+		c, err := n.configToUnseal(ctx)
 		var age time.Duration
 		var share []byte
 		if err == nil {
