@@ -106,7 +106,7 @@ func (c *Cluster) LoseDisks(ctx context.Context) error {
 		if err := os.RemoveAll(filepath.Join(dir, "data")); err != nil {
 			return err
 		}
-		p, err := Start(ctx, c.program, "server", "--config", filepath.Join(dir, "config.yaml"))
+		p, err := Start(ctx, c.program, "server", "--log-level", "error", "--config", filepath.Join(dir, "config.yaml"))
 		if err != nil {
 			return err
 		}
