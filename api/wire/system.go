@@ -48,7 +48,7 @@ type SealStatus struct {
 	Progress     int        `json:"progress"`
 	AttemptLabel string     `json:"attempt_label,omitempty"` // 4 characters
 	ExpiresAt    *time.Time `json:"expires_at,omitempty"`
-	Opening      bool       `json:"opening,omitempty"` // the node needs no more shares, and is decrypting its records
+	Opening      bool       `json:"opening,omitzero"` // the node needs no more shares, and is decrypting its records
 }
 
 // InitRequest asks for the cluster's keys: Shares pieces, of which Threshold unseal.
