@@ -170,11 +170,12 @@ func (n *node) Unseal(ctx context.Context, who sys.Caller, share string, cluster
 }
 
 func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt string) (*sys.UnsealAnswer, error) {
+	given := time.Now()
 	c, err := n.configToUnseal(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p, open, err := n.submit(ctx, c, share, attempt, 0)
+	p, open, err := n.submit(ctx, c, share, attempt, time.Since(given))
 	if cluster && (err == nil || kms.CodeOf(err) == kms.CodeShareDuplicate) {
 		// A share that this node has already may still be missing elsewhere.
 		if relayErr := n.relay.Add(c, share); relayErr != nil && err == nil {
@@ -196,9 +197,11 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 // configToUnseal returns the configuration that judges a share. A node that is still catching up after its start waits first: it would refuse
 // the shares of a later rekey, or unseal only to be sealed by a later restore. Without a leader it goes by what it has.
 func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
-	if st := n.replica.Status(); st.Lag < 0 && st.LeaderName != "" && n.replica.Sound() == nil {
-		if err := n.replica.Confirm(ctx); err != nil {
-			return seal.Config{}, kms.Errorf(kms.CodeUnavailable, "This node is still catching up with the cluster; give the share again in a moment.").WithCause(err)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // clients wait 15
+	defer cancel()
+	for n.replica.CatchingUp() && n.replica.Confirm(ctx) != nil {
+		if !transport.Pause(ctx, 50*time.Millisecond) {
+			return seal.Config{}, kms.Errorf(kms.CodeUnavailable, "This node is still catching up with the cluster; give the share again in a moment.")
 		}
 	}
 	c, revision, err := n.sealConfig()
@@ -299,6 +302,7 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 	}
 	n.decrypting.Store(true)
 	defer n.decrypting.Store(false)
+	defer context.AfterFunc(wanted, func() { n.decrypting.Store(false) })() // once it is called off, shares count again
 	n.log.InfoContext(ctx, "decrypting the records")
 	n.sponsor.LookAround(wanted, b, c.Wrappers)  // once this node serves, the next one may be restarted
 	switch err := n.catalog.Unseal(wanted, b); { // which wipes b when it fails

@@ -47,6 +47,7 @@ func (e rpcError) RPCCode() string { return string(e.err.Code) }
 func (n *node) handlePeers() {
 	n.transport.Handle(methodShare, func(ctx context.Context, p transport.Peer, payload []byte) ([]byte, error) {
 		defer secret.Wipe(payload)
+		arrived := time.Now()
 		c, err := n.configToUnseal(ctx)
 		var age time.Duration
 		var share []byte
@@ -54,7 +55,7 @@ func (n *node) handlePeers() {
 			age, share, err = readShare(payload)
 		}
 		if err == nil {
-			err = n.submitRelayed(ctx, p, c, share, age)
+			err = n.submitRelayed(ctx, p, c, share, max(age, age+time.Since(arrived))) // max: the sum may overflow
 		}
 		if err != nil {
 			return nil, rpcError{kms.AsError(err)}

@@ -136,7 +136,7 @@ func (c *Client) opens(ctx context.Context, n *node, status *SealStatus) bool {
 	if err != nil {
 		return false
 	}
-	for opening, silent := false, 0; pause(ctx, nil); {
+	for opening, silent := false, 0; !opening || pause(ctx, nil); {
 		*status = SealStatus{}
 		switch err := c.limited(ctx, o, n, func(ctx context.Context, n *node) error { return c.attempt(ctx, n, send, o, status) }); {
 		case err == nil && status.Opening:

@@ -28,6 +28,11 @@ type Status struct {
 	ClockOffset time.Duration // against that median; 0 when not known
 }
 
+// CatchingUp reports whether there is a leader, perhaps this node, whose log this node has not caught up with since its start.
+func (r *Replica) CatchingUp() bool {
+	return r.lease.fresh.Load() == 0 && r.raft.LeaderName() != "" && r.Sound() == nil
+}
+
 // Status says how this node is.
 func (r *Replica) Status() Status {
 	s := Status{
