@@ -140,7 +140,9 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 			return err
 		}
 		if now < before && before < all && now > 0 { // it ran for the whole round
-			busy = append(busy, p99)
+			if busy = append(busy, p99); len(busy)%20 == 0 {
+				fmt.Printf("%d of %d records left; p99 so far %.2f ms, quiet %.2f ms\n", now, all, lab.Median(busy), lab.Median(quiet))
+			}
 		}
 		if began.IsZero() && now < all {
 			began = time.Now().Add(-o.round)
