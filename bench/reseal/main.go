@@ -1,7 +1,7 @@
 // Command reseal measures what sealing every record anew after a rekey does to those who encrypt.
 //
-// It makes keys in a cluster of 'lockstep dev', lets connections encrypt through a follower, and reads their p99 in rounds: while nothing else
-// runs, and, after a rekey, for as long as records are being sealed anew.
+// It makes keys in a cluster of 'lockstep dev', lets connections encrypt through a follower, and reads their p99 in rounds: for as long as
+// records are being sealed anew after a rekey, and then while nothing else runs.
 //
 //	go run ./bench/reseal
 //	go run ./bench/reseal -keys 500000
@@ -33,7 +33,7 @@ func main() {
 	flag.IntVar(&o.keys, "keys", 20_000, "keys, of two records each")
 	flag.IntVar(&o.connections, "connections", 4, "connections that encrypt")
 	flag.DurationVar(&o.round, "round", 3*time.Second, "each round")
-	flag.IntVar(&o.quiet, "quiet", 5, "rounds before the rekey, and after the last record")
+	flag.IntVar(&o.quiet, "quiet", 10, "rounds after the last record")
 	flag.IntVar(&o.basePort, "base-port", 28700, "API port of the cluster's first node")
 	flag.Parse()
 	lab.Main("reseal", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
@@ -109,19 +109,6 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		return r.P99 / 1000, ctx.Err()
 	}
 	var quiet, busy []float64
-	calm := func() error {
-		for range o.quiet {
-			p99, err := round()
-			if err != nil {
-				return err
-			}
-			quiet = append(quiet, p99)
-		}
-		return nil
-	}
-	if err := calm(); err != nil {
-		return err
-	}
 	if err := rekey(ctx, c); err != nil {
 		return err
 	}
@@ -141,7 +128,7 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		}
 		if now < before && before < all && now > 0 { // it ran for the whole round
 			if busy = append(busy, p99); len(busy)%20 == 0 {
-				fmt.Printf("%d of %d records left; p99 so far %.2f ms, quiet %.2f ms\n", now, all, lab.Median(busy), lab.Median(quiet))
+				fmt.Printf("%d of %d records left; p99 so far %.2f ms\n", now, all, lab.Median(busy))
 			}
 		}
 		if began.IsZero() && now < all {
@@ -150,8 +137,12 @@ func measure(ctx context.Context, o options, c *lab.Cluster, through lab.Node) e
 		before = now
 	}
 	took := time.Since(began)
-	if err := calm(); err != nil {
-		return err
+	for range o.quiet { // not before the rekey: nodes that have just made the keys are slower, which would flatter the ratio
+		p99, err := round()
+		if err != nil {
+			return err
+		}
+		quiet = append(quiet, p99)
 	}
 	if len(busy) == 0 {
 		return errors.New("all records were sealed anew within a round: take more keys")
