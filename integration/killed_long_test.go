@@ -17,6 +17,9 @@ import (
 func walk(t *testing.T, dir string, command []string, afterwards func(dir, step string)) {
 	t.Helper()
 	if err := exec.Command("strace", "-o", os.DevNull, "true").Run(); err != nil {
+		if os.Getenv("CI") != "" {
+			t.Fatal("strace(1) is not here or may not trace: ", err)
+		}
 		t.Skip("strace(1) is not here or may not trace: ", err)
 	}
 	kills := 0
