@@ -59,11 +59,7 @@ func (o operator) must(into any, args ...string) {
 // page returns the commands of a section of a page in docs/operations.
 func page(t *testing.T, file, section string) (all [][]string) {
 	t.Helper()
-	text, err := os.ReadFile("../docs/operations/" + file)
-	check(t, err)
-	_, after, _ := strings.Cut(string(text), "\n## "+section+"\n")
-	after, _, _ = strings.Cut(after, "\n## ")
-	for i, block := range strings.Split(after, "```\n") {
+	for i, block := range strings.Split(pageSection(t, "operations/"+file, section), "```\n") {
 		for line := range strings.Lines(block) {
 			if i%2 == 1 { // every other one is text
 				all = append(all, strings.Fields(line)[1:])

@@ -19,10 +19,7 @@ func follow(t *testing.T, c *cluster.Cluster, file, section string, block int) s
 // followIn is follow in a directory, where the commands find and leave files.
 func followIn(t *testing.T, c *cluster.Cluster, dir, file, section string, block int) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/" + file)
-	check(t, err)
-	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
+	text := pageSection(t, file, section)
 	blocks := strings.Split(text, "```\n") // every other one is text
 	var said strings.Builder
 	for line := range strings.Lines(blocks[2*block+1]) {
@@ -38,13 +35,20 @@ func followIn(t *testing.T, c *cluster.Cluster, dir, file, section string, block
 	return said.String()
 }
 
-// inlineCommands returns the arguments of the commands that a section of a page under docs quotes in its text.
-func inlineCommands(t *testing.T, file, section string) (all [][]string) {
+// pageSection returns the text under a heading of a page under docs.
+func pageSection(t *testing.T, file, section string) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/" + file)
 	check(t, err)
 	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// inlineCommands returns the arguments of the commands that a section of a page under docs quotes in its text.
+func inlineCommands(t *testing.T, file, section string) (all [][]string) {
+	t.Helper()
+	text := pageSection(t, file, section)
 	for i, span := range strings.Split(text, "`") {
 		if words := strings.Fields(span); i%2 == 1 && len(words) > 1 && words[0] == "lockstep" {
 			all = append(all, words[1:])
