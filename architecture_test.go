@@ -88,13 +88,14 @@ var imports = map[string][]string{
 
 	"api/client/generate": {"kms", "api/wire"},
 
+	"server/anchor":     {"audit", "audit/chain", "kms", "kms/catalog", "kms/service"},
 	"server/logs":       {"stream", "trace"},
 	"server/settings":   {},
 	"server/autounseal": {"storage", "kms", "seal", "seal/provider", "seal/tpm"},
 	"server/peerunseal": {"aead", "secret", "seal", "seal/provider", "seal/tpm", "transport"},
 	"server/offline":    {"fsm", "storage", "server/replica/consensus"},
 	"server/snapshots":  {"platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level"},
-	"server": {"server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
+	"server": {"server/anchor", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/sys"},
 
 	"cmd/lockstep": {"text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms/service"
+	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/peerunseal"
 
 	"github.com/lockstep-kms/lockstep/api/door"
@@ -53,7 +54,7 @@ type node struct {
 	audit      *audit.Log
 	events     *events
 	service    *service.Service
-	anchors    *anchors
+	anchors    *anchor.Keeper
 	watch      *watch
 	gossip     *transport.Gossip
 	metrics    *metrics.Metrics
@@ -316,7 +317,7 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 		n.hold(autounseal.Unseal(n.replica.LogNow()))
 	}
 	n.tell(eventUnsealed, by...)
-	n.anchors.wake()
+	n.anchors.Wake()
 	n.watch.wake()
 	return nil
 }
@@ -494,7 +495,7 @@ func (n *node) sealLocal(ctx context.Context, by string) {
 		n.writeUsage(context.WithoutCancel(ctx), usageGrace)
 	}
 	n.catalog.Seal()
-	n.anchors.forget()
+	n.anchors.Forget()
 	n.log.InfoContext(ctx, "the node is sealed", "by", by)
 	n.tell(eventSealed, audit.Pair{Key: "reason", Value: "asked by " + by})
 }

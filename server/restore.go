@@ -18,7 +18,7 @@ func (n *node) replaced() {
 	n.opening.Lock()
 	defer n.opening.Unlock()
 	n.catalog.Seal()
-	n.anchors.forget()
+	n.anchors.Forget()
 	n.log.Warn("the cluster was restored from a backup: the node is sealed, and opens with the backup's key shares")
 	n.tell(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
 }

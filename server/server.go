@@ -40,6 +40,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/service"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/replica"
@@ -107,13 +108,13 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	}
 	n := &node{cfg: cfg, version: seams.Version, log: s.log, files: files,
 		refusals: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
-	n.anchors, n.watch = newAnchors(n), newWatch(n)
+	n.anchors, n.watch = anchor.New(), newWatch(n)
 	s.node = n
 	n.metrics = n.newMetrics(s.logs.Lost)
 	if err := s.openDir(cfg); err != nil { // first: its lock keeps a second node from this one's files
 		return nil, err
 	}
-	s.closeLater("audit key", func() error { n.anchors.forget(); return nil })
+	s.closeLater("audit key", func() error { n.anchors.Forget(); return nil })
 	auditLog, err := s.openAudit(cfg) // closed after the parts: what they do until then is recorded
 	if err != nil {
 		return nil, err
@@ -155,7 +156,8 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		return nil, err
 	}
 	s.openUsage()
-	s.openAnchors()
+	s.closeLater("audit anchors", n.anchors.Start(anchor.Node{Name: cfg.Name, Audit: auditLog, Catalog: n.catalog, Service: svc, Log: s.log,
+		CanWrite: func() bool { return n.replica.Status().CanWrite }}))
 	s.openAutoUnseal(cfg, unsealing)
 	if err := s.openAPI(cfg, seams, svc); err != nil {
 		return s, err

@@ -94,3 +94,11 @@ func (s *Server) openAuditFile(c AuditConfig, path string) (audit.Sink, error) {
 			Retain: c.Retain, RetainSize: c.RetainSize, Compress: c.Compress, Logger: s.logs.Of("audit")})
 	})
 }
+
+// unfit implements replica.Config.Unfit: a leader that cannot write its audit records refuses everything.
+func (n *node) unfit() string {
+	if n.audit.Blocked() {
+		return "this node cannot write its audit records"
+	}
+	return ""
+}

@@ -1,8 +1,10 @@
-package server
+// Package anchor signs the head of a node's audit trail and keeps it in the replicated state, where nobody who rewrites the files can reach it.
+package anchor
 
 import (
 	"context"
 	"crypto/ed25519"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/service"
 )
 
 const (
@@ -23,10 +27,20 @@ const (
 	eventAnchor = "AuditAnchorFound"
 )
 
-// anchors keeps this node's audit trail signed while the node is unsealed, and its latest head in the replicated state.
+// Node is what a Keeper works with.
+type Node struct {
+	Name     string
+	Audit    *audit.Log
+	Catalog  *catalog.Catalog
+	Service  *service.Service
+	CanWrite func() bool // the cluster takes changes
+	Log      *slog.Logger
+}
+
+// Keeper keeps this node's audit trail signed while the node is unsealed, and its latest head in the replicated state.
 // Nothing waits for it: what is missed is reported, and the next head covers it.
-type anchors struct {
-	node     *node
+type Keeper struct {
+	node     Node          // set by Start
 	wakeUp   chan struct{} // buffered 1
 	start    *chain.Head   // owned by the goroutine that runs anchor: what the replicated state had at the first unseal; nil before
 	compared bool          // owned by the goroutine that runs anchor: what was found at the start was held against that
@@ -38,38 +52,33 @@ type anchors struct {
 	anchored chain.Head  // guarded by mu: what the replicated state has
 }
 
-func newAnchors(n *node) *anchors { return &anchors{node: n, wakeUp: make(chan struct{}, 1)} }
+// New returns a keeper that does nothing until it is started.
+func New() *Keeper { return &Keeper{wakeUp: make(chan struct{}, 1)} }
 
-// openAnchors begins to sign and to anchor. The key is wiped after the audit log is closed, which signs its last records.
-func (s *Server) openAnchors() {
-	a := s.node.anchors
+// Start begins to sign and to anchor. stop leaves the key, since the audit log signs its last records when it is closed: call Forget then.
+func (a *Keeper) Start(n Node) (stop func() error) {
+	a.mu.Lock()
+	a.node = n
+	a.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { a.run(ctx) })
 	running.Go(func() { a.probe(ctx) })
-	s.closeLater("audit anchors", func() error {
+	return func() error {
 		cancel()
 		running.Wait()
 		ctx, cancel := context.WithTimeout(context.Background(), anchorGrace)
 		defer cancel()
-		if s.node.replica.Status().CanWrite {
+		if n.CanWrite() {
 			_, _ = a.anchor(ctx) // what it misses is signed after the next start
 		}
 		return nil
-	})
-}
-
-// unfit implements replica.Config.Unfit: a leader that cannot write its audit records refuses everything.
-func (n *node) unfit() string {
-	if n.audit.Blocked() {
-		return "this node cannot write its audit records"
 	}
-	return ""
 }
 
 // probe finds out, while records cannot be written, when they can again: nobody else may ask. And it has a head anchored that
 // was signed by another's doing, since a file was rotated or retention asked for it.
-func (a *anchors) probe(ctx context.Context) {
+func (a *Keeper) probe(ctx context.Context) {
 	tick := time.NewTicker(probeEvery)
 	defer tick.Stop()
 	for {
@@ -77,18 +86,18 @@ func (a *anchors) probe(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			if a.node.audit.Blocked() {
-				_ = a.node.audit.Healthy()
+			if a.node.Audit.Blocked() {
+				_ = a.node.Audit.Healthy()
 			}
-			if a.node.audit.Stats().HeadSeq > a.seen.Load() {
-				a.wake()
+			if a.node.Audit.Stats().HeadSeq > a.seen.Load() {
+				a.Wake()
 			}
 		}
 	}
 }
 
 // run signs and anchors every minute.
-func (a *anchors) run(ctx context.Context) {
+func (a *Keeper) run(ctx context.Context) {
 	due := time.NewTimer(0)
 	defer due.Stop()
 	for {
@@ -100,14 +109,14 @@ func (a *anchors) run(ctx context.Context) {
 		}
 		wait, err := a.anchor(ctx)
 		if err != nil {
-			a.node.log.Warn("the head of the audit trail could not be anchored; the next one will cover it", "error", err)
+			a.node.Log.Warn("the head of the audit trail could not be anchored; the next one will cover it", "error", err)
 		}
 		due.Reset(wait)
 	}
 }
 
-// wake has the head signed and anchored now.
-func (a *anchors) wake() {
+// Wake has the head signed and anchored now.
+func (a *Keeper) Wake() {
 	select {
 	case a.wakeUp <- struct{}{}:
 	default:
@@ -115,8 +124,8 @@ func (a *anchors) wake() {
 }
 
 // anchor signs the head and leaves it in the replicated state, and says when to do so next. A sealed node does nothing.
-func (a *anchors) anchor(ctx context.Context) (time.Duration, error) {
-	if a.node.catalog.Sealed() {
+func (a *Keeper) anchor(ctx context.Context) (time.Duration, error) {
+	if a.node.Catalog.Sealed() {
 		return anchorEvery, nil
 	}
 	if err := a.learn(ctx); err != nil {
@@ -128,26 +137,26 @@ func (a *anchors) anchor(ctx context.Context) (time.Duration, error) {
 	if err := a.sign(); err != nil || a.signed.Seq == 0 {
 		return anchorEvery, err // a head may be written each time
 	}
-	if err := a.node.service.AnchorAudit(ctx, a.signed); err != nil {
+	if err := a.node.Service.AnchorAudit(ctx, a.signed); err != nil {
 		return anchorRetry, unlessSealed(err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.anchored, a.signed = a.signed, chain.Head{}
-	if a.node.audit.Stats().HeadSeq > a.anchored.Seq { // a later one was signed meanwhile
-		a.wake()
+	if a.node.Audit.Stats().HeadSeq > a.anchored.Seq { // a later one was signed meanwhile
+		a.Wake()
 	}
 	return anchorEvery, nil
 }
 
 // sign has the head signed. One that could not be anchored is good for a minute: who tries again and again writes no record
 // for each time.
-func (a *anchors) sign() error {
-	defer func() { a.seen.Store(a.node.audit.Stats().HeadSeq) }()
+func (a *Keeper) sign() error {
+	defer func() { a.seen.Store(a.node.Audit.Stats().HeadSeq) }()
 	if a.signed.Seq > 0 && time.Since(time.UnixMilli(a.signed.Time)).Abs() < anchorEvery {
 		return nil
 	}
-	head, signed, err := a.node.audit.SignHead()
+	head, signed, err := a.node.Audit.SignHead()
 	if err == nil && signed {
 		a.signed = head
 	}
@@ -162,14 +171,14 @@ func unlessSealed(err error) error {
 }
 
 // learn gets the node's audit key, once, and holds what the files had at the start against the anchor.
-func (a *anchors) learn(ctx context.Context) error {
+func (a *Keeper) learn(ctx context.Context) error {
 	a.mu.Lock()
 	known := a.signer != nil
 	a.mu.Unlock()
 	if known {
 		return nil
 	}
-	anchor, err := a.node.service.AuditAnchor(ctx)
+	anchor, err := a.node.Service.AuditAnchor(ctx)
 	if err != nil {
 		return err
 	}
@@ -180,20 +189,20 @@ func (a *anchors) learn(ctx context.Context) error {
 	if err := a.compare(); err != nil {
 		return err
 	}
-	view := a.node.catalog.View()
+	view := a.node.Catalog.View()
 	if view == nil {
 		return nil
 	}
-	signer := &headSigner{cluster: view.ClusterID(), node: a.node.cfg.Name, key: anchor.Key()}
+	signer := &headSigner{cluster: view.ClusterID(), node: a.node.Name, key: anchor.Key()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.node.catalog.Sealed() { // forget has run, or will and then sees this one
+	if a.node.Catalog.Sealed() { // Forget has run, or will and then sees this one
 		signer.wipe()
 		return nil
 	}
 	a.signer = signer
 	a.anchored = chain.Head{Cluster: signer.cluster, Node: anchor.Node, Seq: anchor.Seq, Hash: hashOf(anchor), Time: anchor.Signed}
-	a.node.audit.SetSigner(signer)
+	a.node.Audit.SetSigner(signer)
 	return nil
 }
 
@@ -205,11 +214,11 @@ func hashOf(a *kms.AuditAnchor) (h chain.Hash) {
 // compare writes into the trail which head of it the cluster had at this start: the trail must hold that record, which was on
 // the disk before it was anchored. The offline check looks for it; what can be seen without reading the files is an alarm at once.
 // While a file that may have it is still being opened, that waits.
-func (a *anchors) compare() error {
+func (a *Keeper) compare() error {
 	if a.compared || a.start.Seq == 0 {
 		return nil
 	}
-	found, all := a.node.audit.Found()
+	found, all := a.node.Audit.Found()
 	missing := uint64(0)
 	switch {
 	case a.start.Seq > found.Seq:
@@ -218,34 +227,32 @@ func (a *anchors) compare() error {
 		missing = 1 // it is there, and is another one
 	}
 	if missing > 0 && !all {
-		a.node.log.Warn("audit records that this node had signed are in none of its audit files that could be opened", "records", missing, "up_to", a.start.Seq)
+		a.node.Log.Warn("audit records that this node had signed are in none of its audit files that could be opened", "records", missing, "up_to", a.start.Seq)
 		return nil
 	}
 	if missing > 0 {
-		a.node.log.Error("audit records that this node had signed are not in its audit file: they were cut off or rewritten",
+		a.node.Log.Error("audit records that this node had signed are not in its audit file: they were cut off or rewritten",
 			"records", missing, "up_to", a.start.Seq, "signed", kms.Time(a.start.Time))
 	}
-	err := a.node.audit.Event(eventAnchor, audit.Int("anchorSeq", int64(a.start.Seq)), audit.Pair{Key: "anchorHash", Value: a.start.Hash.String()},
+	err := a.node.Audit.Event(eventAnchor, audit.Int("anchorSeq", int64(a.start.Seq)), audit.Pair{Key: "anchorHash", Value: a.start.Hash.String()},
 		audit.Int("anchorTime", a.start.Time), audit.Int("missing", int64(missing)))
 	a.compared = err == nil
 	return err
 }
 
-// forget wipes the key: the catalog is sealed, or the node stops. It waits for no sink.
-func (a *anchors) forget() {
-	if a.node.audit != nil { // else it could not be opened, and the start ends
-		a.node.audit.SetSigner(nil)
-	}
+// Forget wipes the key: the catalog is sealed, or the node stops. It waits for no sink.
+func (a *Keeper) Forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.signer != nil {
+		a.node.Audit.SetSigner(nil)
 		a.signer.wipe()
 		a.signer = nil
 	}
 }
 
 // Anchored returns the head that the replicated state has of this node, as far as this node knows: Seq 0 before the first.
-func (a *anchors) Anchored() chain.Head {
+func (a *Keeper) Anchored() chain.Head {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.anchored
