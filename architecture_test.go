@@ -100,7 +100,7 @@ var imports = map[string][]string{
 
 	"cmd/lockstep": {"text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
 		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",
-		"cmd/lockstep/internal/statuscmd"},
+		"cmd/lockstep/internal/statuscmd", "cmd/lockstep/internal/migratecmd"},
 	"cmd/lockstep/internal/auditcmd":  {"text", "api/client", "kms", "audit/chain", "audit/verify", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cli":       {"text", "api/client", "transport", "kms"},
 	"cmd/lockstep/internal/dev":       {"text", "platform", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli"},
@@ -108,6 +108,8 @@ var imports = map[string][]string{
 	"cmd/lockstep/internal/keycmd":    {"text", "api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cryptocmd": {"text", "api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/iamcmd":    {"api/client", "kms", "auth/policy", "cmd/lockstep/internal/cli"},
+
+	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "api/client", "kms", "cmd/lockstep/internal/cli"},
 
 	// importable fakes and harnesses, for tests only
 	"kms/service/servicetest": {"*"},

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/dev"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/iamcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keycmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/stream"
@@ -73,7 +74,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(cryptocmd.Commands(c.App)...)
 	root.AddCommand(iamcmd.Commands(c.App)...)
 	root.AddCommand(statuscmd.Commands(c.App)...)
-	root.AddCommand(auditcmd.Command(c.App))
+	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App))
 	c.CompleteKeys(root)
 	markRuns(root, c.Remedy)
 	return root
