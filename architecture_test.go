@@ -65,9 +65,10 @@ var imports = map[string][]string{
 	// the subjects of operations
 	"kms/keys":       {"kms", "kms/gate", "kms/check", "kms/catalog", "kms/material", "level", "auth", "auth/policy", "audit", "seal", "fsm", "secret"},
 	"kms/crypto":     {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "auth/policy", "secret"},
+	"kms/secrets":    {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "level", "auth", "audit", "fsm"},
 	"kms/identities": {"text", "kms", "kms/gate", "kms/check", "kms/catalog", "level", "auth", "auth/policy", "auth/oidc", "audit", "seal", "fsm", "secret"},
 	"kms/cluster":    {"kms", "kms/gate", "kms/check", "kms/catalog", "level", "seal", "seal/recipient", "seal/provider", "secret", "audit", "audit/index", "audit/chain", "fsm"},
-	"kms/service":    {"kms", "kms/gate", "kms/keys", "kms/crypto", "kms/identities", "kms/cluster", "secret", "audit/chain"},
+	"kms/service":    {"kms", "kms/gate", "kms/keys", "kms/crypto", "kms/secrets", "kms/identities", "kms/cluster", "secret", "audit/chain"},
 
 	"server/disk":              {"platform", "audit", "metrics", "storage"},
 	"server/replica":           {"platform", "fsm", "level", "storage", "transport", "server/replica/consensus", "server/replica/propose", "server/replica/roster", "server/replica/rpc"},

@@ -32,6 +32,8 @@ const (
 	KindStaged        Kind = 18 // see restore.go
 	KindRestore       Kind = 19 // see restore.go
 	KindOldestTerm    Kind = 20 // see terms.go
+	KindSecret        Kind = 21
+	KindSecretValue   Kind = 22
 )
 
 // kinds is one more than the highest kind: arrays are indexed by kind.
@@ -46,7 +48,7 @@ var kindNames = [...]string{
 	KindPolicy: "policy", KindGrant: "grant", KindSetting: "setting",
 	KindUsage: "usage", KindManagedPolicy: "managed policy", KindProvider: "identity provider",
 	KindAuditAnchor: "audit anchor", KindLevel: "level", KindRekey: "rekey", KindStaged: "staged part", KindRestore: "restore",
-	KindOldestTerm: "oldest keyring term",
+	KindOldestTerm: "oldest keyring term", KindSecret: "secret", KindSecretValue: "secret value",
 }
 
 // String returns the kind's name, for messages.

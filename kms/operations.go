@@ -17,6 +17,7 @@ const (
 	ResourceCluster  ResourceKind = "cluster"  // lockstep:* actions, for the operator account only
 	ResourceIdentity ResourceKind = "identity" // identities, policies and providers of the caller's account
 	ResourceRole     ResourceKind = "role"     // a role of any account, which says itself who may assume it
+	ResourceSecret   ResourceKind = "secret"   // a secret of the caller's account, or the start of such names
 )
 
 // Operation declares one operation. The table below is the only place where operations exist.
@@ -262,7 +263,7 @@ var (
 )
 
 // Operations is the table.
-var Operations = slices.Concat(keyOperations, identityOperations)
+var Operations = slices.Concat(keyOperations, identityOperations, secretOperations)
 
 var keyOperations = []*Operation{
 	OpCreateKey, OpListKeys, OpDescribeKey, OpGetKeyLastUsage, OpGetKeyPolicy, OpListKeyPolicies, OpListResourceTags,

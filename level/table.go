@@ -14,6 +14,7 @@ var Table = []*Feature{
 	Retirement,
 	AccountAliases,
 	AutoUnseal,
+	Secrets,
 }
 
 // Level 2.
@@ -39,6 +40,9 @@ var (
 
 	// Retirement is that old keyring terms go, and what is sealed under them with them.
 	Retirement = &Feature{Name: "Retired keyring terms", Level: 2, Records: []fsm.Kind{fsm.KindOldestTerm}}
+
+	// Secrets are what Vault's clients know as KV.
+	Secrets = &Feature{Name: "Secrets", Level: 2, Records: []fsm.Kind{fsm.KindSecret, fsm.KindSecretValue}}
 
 	// AccountAliases are stored with the account.
 	AccountAliases = &Feature{Name: "Aliases of accounts", Level: 2, Fields: []string{"kms.Account.Alias"}}

@@ -867,3 +867,48 @@ func (c *Client) UpdateTrustAnchor(ctx context.Context, r *kms.UpdateTrustAnchor
 func (c *Client) DeleteTrustAnchor(ctx context.Context, r *kms.ProviderRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["DeleteTrustAnchor"][0], r, new(kms.Empty), opts)
 }
+
+// GetSecret returns a value of a secret.
+func (c *Client) GetSecret(ctx context.Context, r *kms.GetSecretRequest, opts ...Option) (*kms.GetSecretAnswer, error) {
+	return do[kms.GetSecretAnswer](ctx, c, c.routes["GetSecret"][0], r, opts)
+}
+
+// PutSecret adds a version to a secret, and creates the secret if there is none.
+func (c *Client) PutSecret(ctx context.Context, r *kms.PutSecretRequest, opts ...Option) (*kms.PutSecretAnswer, error) {
+	return do[kms.PutSecretAnswer](ctx, c, c.routes["PutSecret"][0], r, opts)
+}
+
+// ListSecrets returns one page of the names of secrets.
+func (c *Client) ListSecrets(ctx context.Context, r *kms.ListSecretsRequest, opts ...Option) (*kms.ListSecretsAnswer, error) {
+	return do[kms.ListSecretsAnswer](ctx, c, c.routes["ListSecrets"][0], r, opts)
+}
+
+// DescribeSecret describes a secret and its versions, without their values.
+func (c *Client) DescribeSecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) (*kms.SecretAnswer, error) {
+	return do[kms.SecretAnswer](ctx, c, c.routes["DescribeSecret"][0], r, opts)
+}
+
+// UpdateSecret changes the settings of a secret.
+func (c *Client) UpdateSecret(ctx context.Context, r *kms.UpdateSecretRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["UpdateSecret"][0], r, new(kms.Empty), opts)
+}
+
+// DeleteSecretVersions hides versions of a secret until they are undeleted.
+func (c *Client) DeleteSecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DeleteSecretVersions"][0], r, new(kms.Empty), opts)
+}
+
+// UndeleteSecretVersions makes deleted versions of a secret readable again.
+func (c *Client) UndeleteSecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["UndeleteSecretVersions"][0], r, new(kms.Empty), opts)
+}
+
+// DestroySecretVersions destroys versions of a secret, at once and for good.
+func (c *Client) DestroySecretVersions(ctx context.Context, r *kms.SecretVersionsRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DestroySecretVersions"][0], r, new(kms.Empty), opts)
+}
+
+// DestroySecret destroys a secret with all its versions, at once and for good.
+func (c *Client) DestroySecret(ctx context.Context, r *kms.SecretRequest, opts ...Option) error {
+	return c.call(ctx, c.routes["DestroySecret"][0], r, new(kms.Empty), opts)
+}

@@ -72,7 +72,7 @@ bearer token. With status 503 nothing was done, and another node may do it. With
 
 // subjects group operations by what their paths begin with.
 var subjects = map[string]string{"keys": "Keys", "retire-grant": "Keys", "list-retirable-grants": "Keys", "get-resources": "Keys", "aliases": "Aliases",
-	"custom-key-stores": "Key stores", "users": "Users", "access-keys": "Users", "groups": "Groups", "roles": "Roles", "policies": "Policies", "policy": "Policies",
+	"custom-key-stores": "Key stores", "secrets": "Secrets", "users": "Users", "access-keys": "Users", "groups": "Groups", "roles": "Roles", "policies": "Policies", "policy": "Policies",
 	"oidc-providers": "Identity providers", "trust-anchors": "Identity providers",
 	"assume-role": "Sessions", "assume-role-with-web-identity": "Sessions", "get-session-token": "Sessions", "caller-identity": "Sessions"}
 
@@ -261,6 +261,7 @@ var pathHelp = map[string]string{
 	"id":         "An access key id.",
 	"policy":     "The ARN of a managed policy, percent-encoded.",
 	"store":      "A key store's id.",
+	"secret":     "A secret's name, MOUNT/PATH, with its slashes escaped.",
 	"provider":   "An ARN, a trust anchor's name or an issuer's URL without \"https://\", percent-encoded.",
 }
 

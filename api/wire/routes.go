@@ -34,7 +34,7 @@ type Route struct {
 func Routes() []Route { return append(operationRoutes(), SystemRoutes()...) }
 
 func operationRoutes() []Route {
-	return slices.Concat(cryptoRoutes(), keyRoutes(), nameRoutes(), storeRoutes(), clusterRoutes(), identityRoutes())
+	return slices.Concat(cryptoRoutes(), keyRoutes(), nameRoutes(), storeRoutes(), clusterRoutes(), identityRoutes(), secretRoutes())
 }
 
 func cryptoRoutes() []Route {

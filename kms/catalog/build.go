@@ -22,7 +22,7 @@ import (
 // matters here that what was opened is no more.
 var indexed = [...]fsm.Kind{
 	fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider,
-	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindPolicy,
+	fsm.KindKey, fsm.KindAlias, fsm.KindGrant, fsm.KindSetting, fsm.KindSecret, fsm.KindPolicy,
 }
 
 // builder holds the working trees. It belongs to one goroutine.
@@ -37,6 +37,7 @@ type builder struct {
 	credentials *btree.Map[string, *Credential]
 	tenants     *btree.Map[string, *tenant] // as published
 	settings    *btree.Map[string, *Setting]
+	secrets     *btree.Map[string, fsm.ID]
 	unreadable  *btree.Map[string, struct{}]
 	due         *btree.BTreeG[dueItem]
 	kinds       map[KeyKind]int     // how many keys there are of each
@@ -65,6 +66,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		credentials: btree.NewMap[string, *Credential](treeDegree),
 		tenants:     btree.NewMap[string, *tenant](treeDegree),
 		settings:    btree.NewMap[string, *Setting](treeDegree),
+		secrets:     btree.NewMap[string, fsm.ID](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),
 		due:         btree.NewBTreeGOptions(dueLess, treeOptions),
 		kinds:       map[KeyKind]int{},
@@ -243,6 +245,8 @@ func (b *builder) put(f *found) {
 		b.putPolicy(f, body)
 	case *kms.Setting:
 		b.putSetting(f, body)
+	case *kms.Secret:
+		b.putSecret(f, body)
 	}
 }
 
@@ -514,6 +518,7 @@ func (b *builder) publish(state *fsm.View) *View {
 		tenants:     b.tenants.Copy(),
 		credentials: b.credentials.Copy(),
 		settings:    b.settings.Copy(),
+		secrets:     b.secrets.Copy(),
 		unreadable:  b.unreadable.Copy(),
 		due:         b.due.Copy(),
 		kinds:       b.published,

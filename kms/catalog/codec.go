@@ -90,6 +90,10 @@ func newBody(kind fsm.Kind) (any, bool) {
 		return new(kms.AuditAnchor), true
 	case fsm.KindRekey:
 		return new(kms.Rekey), true
+	case fsm.KindSecret:
+		return new(kms.Secret), true
+	case fsm.KindSecretValue:
+		return new(kms.SecretValue), true
 	}
 	return nil, false
 }

@@ -9,6 +9,10 @@ func (b *builder) dropRecord(ref fsm.Ref) {
 		b.dropSetting(ref)
 		return
 	}
+	if ref.Kind == fsm.KindSecret {
+		b.dropSecret(ref.ID)
+		return
+	}
 	if ref.Kind == fsm.KindGrant {
 		b.dropGrant(ref.ID)
 		return

@@ -12,7 +12,7 @@ import (
 // Revived says what a restore would bring back: the keys, access keys and other rights that the earlier state (then) has and the present one
 // (now) has no more. It returns the first most of them, and how many more there are. It writes all of them to list.
 func Revived(then, now *View, most int, list io.Writer) (all []kms.Revived, others int) {
-	for _, kind := range []fsm.Kind{fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider} {
+	for _, kind := range []fsm.Kind{fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret} {
 		then.state.Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 			ref := fsm.Ref{Kind: kind, ID: id}
 			if revision, live := now.state.Revision(kind, id); live && revision == r.Revision {
@@ -84,6 +84,8 @@ func revives(was, is any) (what, name, how string) {
 		return "policy", was.Name, back("is as it was then")
 	case *kms.Provider:
 		return "identity provider", was.Name, back("is as it was then")
+	case *kms.Secret:
+		return "secret", was.Name, back("has the versions of then, and no later ones")
 	case *kms.Policy:
 		return "policy of key", was.KeyID, back("is as it was then")
 	}

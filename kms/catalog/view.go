@@ -23,6 +23,7 @@ type View struct {
 	tenants     *btree.Map[string, *tenant]
 	credentials *btree.Map[string, *Credential]
 	settings    *btree.Map[string, *Setting]
+	secrets     *btree.Map[string, fsm.ID]   // their records, by secretPlace
 	unreadable  *btree.Map[string, struct{}] // live records that do not open, see refKey
 	due         *btree.BTreeG[dueItem]       // keys that the scheduler has to look at
 	kinds       map[KeyKind]int              // how many keys there are of each

@@ -80,6 +80,14 @@ var shapes = map[string]*Shape{
 	// Names of providers' keys that unseal.
 	"AutoUnsealKey": {Least: 1, Most: 1024},
 
+	// Secrets.
+	"SecretName":     {Least: 1, Most: 512, Bytes: true},
+	"SecretPrefix":   {Most: 512, Bytes: true},
+	"SecretValue":    {Least: 2, Most: 32 << 10, Secret: true},
+	"SecretVersion":  {Most: 1<<31 - 1},
+	"SecretVersions": {Most: 250},
+	"Delimiter":      {Words: []string{"/"}},
+
 	// AWS KMS, and the tagging API.
 	"Key":       {Least: 1, Most: 2048},
 	"KeyID":     {Least: 1, Most: 2048}, // no alias

@@ -462,6 +462,9 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	if err != nil {
 		return nil, err
 	}
+	if err := holdsNoSecrets(r, c, k); err != nil {
+		return nil, err
+	}
 	window := gate.OrElse(q.PendingWindowInDays, defaultWindow)
 	changed := k.Key
 	changed.State, changed.Window, changed.Deletion = kms.StatePendingDeletion, int32(window), r.LogNow()+int64(window)*day
@@ -477,6 +480,18 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	}
 	c.Answer = deletionAnswer(r, &changed, u)
 	return finish(r, c, &changed)
+}
+
+// holdsNoSecrets refuses the deletion of a key that secrets are encrypted under. The waiting period would warn nobody: a database reads
+// its key when it starts, which may be months later.
+func holdsNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)
+	if r.View.Members(values) > 0 {
+		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; 'lockstep secret list --key %s' names them. "+
+			"Disabling the key stops their use and loses nothing.", k.ARN, k.ID)
+	}
+	c.Below = append(c.Below, r.View.Unchanged(values))
+	return nil
 }
 
 func deletionAnswer(r *gate.Request, k *kms.Key, u kms.Usage) *kms.KeyAnswer {

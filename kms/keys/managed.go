@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"strings"
 
@@ -30,7 +31,17 @@ func Makes(action string) gate.Option {
 	}
 }
 
-// managedKey decides on making the key of a managed alias, if that key's policy will allow the caller the operation.
+// Managed returns the key of a managed alias for an operation that has authorized the caller in its own way. Before the first use the error
+// is a *gate.Unmade.
+func Managed(r *gate.Request, alias string) (*catalog.Key, error) {
+	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: alias})
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = &gate.Unmade{Refusal: err, Make: func(ctx context.Context) error { return makeManaged(r, ctx, "", alias) }}
+	}
+	return k, err
+}
+
+// managedKey decides on making the key of a managed alias, if that key's policy will allow the caller the action, or if there is no action.
 func managedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
 	k, err := newKey(r, &kms.CreateKeyRequest{Description: "Default key of " + alias + "."})
 	if err != nil {
@@ -39,11 +50,13 @@ func managedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
 	now := r.LogNow()
 	k.Managed = alias
 	k.Rotation = &kms.Rotation{Period: defaultRotation, Next: nextRotation(now, defaultRotation)}
-	made := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID)}
-	err = r.Allow(&auth.Query{Action: action, Resource: made.ARN, ResourceAccount: k.Scope.Account,
-		Key: true, Policy: r.View.DefaultPolicy(k.Scope.Account).Policy()}, gate.Facts{Key: made, Alias: alias})
-	if err != nil {
-		return nil, err
+	if action != "" {
+		made := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID)}
+		err = r.Allow(&auth.Query{Action: action, Resource: made.ARN, ResourceAccount: k.Scope.Account,
+			Key: true, Policy: r.View.DefaultPolicy(k.Scope.Account).Policy()}, gate.Facts{Key: made, Alias: alias})
+		if err != nil {
+			return nil, err
+		}
 	}
 	ids := r.View.IDs()
 	managed := ids.ManagedOf(k.Scope)

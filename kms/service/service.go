@@ -1,4 +1,4 @@
-// Package service puts the operations of all subjects (packages keys, crypto, identities and cluster) behind the gate, and does what a node
+// Package service puts the operations of all subjects (packages keys, crypto, secrets, identities and cluster) behind the gate, and does what a node
 // does by itself.
 package service
 
@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/identities"
 	"github.com/lockstep-kms/lockstep/kms/keys"
+	"github.com/lockstep-kms/lockstep/kms/secrets"
 	"github.com/lockstep-kms/lockstep/secret"
 )
 
@@ -25,6 +26,7 @@ func New(c gate.Config) *Service {
 	identities.Bind(t)
 	crypto.Bind(t)
 	cluster.Bind(t)
+	secrets.Bind(t)
 	return &Service{gate.New(c, t)}
 }
 
