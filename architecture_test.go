@@ -84,6 +84,7 @@ var imports = map[string][]string{
 	"api/awsquery": {"kms", "kms/check", "kms/gate", "auth", "auth/sigv4", "api/door", "api/aws"},
 	"api/awskms":   {"kms", "kms/check", "kms/gate", "auth", "api/door", "api/aws"},
 	"api/xks":      {"kms", "kms/gate", "kms/crypto", "auth/sigv4", "api/door", "api/aws"},
+	"api/vault":    {"kms", "kms/gate", "kms/crypto", "kms/keys", "kms/identities", "auth", "api/wire", "api/door"},
 	"api/sys":      {"kms", "api/wire", "api/door"},
 	"api/client":   {"kms", "api/wire"},
 
@@ -97,7 +98,7 @@ var imports = map[string][]string{
 	"server/offline":    {"fsm", "storage", "server/replica/consensus"},
 	"server/snapshots":  {"platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level"},
 	"server": {"server/anchor", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
-		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/sys"},
+		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/vault", "api/sys"},
 
 	"cmd/lockstep": {"text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
 		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",

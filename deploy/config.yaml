@@ -72,6 +72,9 @@ audit:
 #client_certificates: false
 #issuer_hosts: []
 
+# For clients of HashiCorp Vault and OpenBao, such as ":8400".
+#vault_listen: ""
+
 # Prometheus: without a name or password on an address of its own, or on the API's address with a token.
 #metrics_listen: ""
 #metrics_token: ""

@@ -34,6 +34,8 @@ type Config struct {
 	APIAddr   string   `yaml:"api_addr" help:"URL under which clients reach this node's API"`
 	APITLS    TLSFiles `yaml:"api_tls"`
 
+	VaultListen string `yaml:"vault_listen" help:"address that serves Vault's HTTP API, with the certificate of api_tls; none when empty"`
+
 	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
@@ -126,7 +128,7 @@ type LimitsConfig struct {
 	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"largest request body"`
 	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; more are answered 429"`
 	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys an account may hold in all regions together"`
-	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST door encrypts, 4096 (as AWS KMS) to 65536"`
+	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST and Vault doors encrypt, 4096 (as AWS KMS) to 65536"`
 
 	RequestsPerSecond int `yaml:"requests_per_second" help:"requests a second that one identity may send to this node; more are answered 429. 0 is no limit"`
 	RequestsBurst     int `yaml:"requests_burst" help:"requests that an identity may send at once beyond that rate; 0 is as many as it may send in a second"`
@@ -228,6 +230,7 @@ func (c *Config) Validate() error {
 		bad("data_dir: name the directory that holds this node's state")
 	}
 	c.validateAPI(bad)
+	c.validateVault(bad)
 	c.validatePeers(bad)
 	if !partition.MatchString(c.Partition) {
 		bad("partition: %q is not an ARN partition such as aws", c.Partition)
@@ -446,6 +449,20 @@ func (c *Config) validateAPI(bad func(string, ...any)) {
 		bad("dev: a development node serves plain HTTP and so listens on loopback only; %q is not", c.APIListen)
 	case !c.Dev && (c.APITLS.CertFile == "" || c.APITLS.KeyFile == ""):
 		bad("api_tls: cert_file and key_file are needed; the API is served over TLS only ('lockstep cert server' makes a certificate)")
+	}
+}
+
+func (c *Config) validateVault(bad func(string, ...any)) {
+	if c.VaultListen == "" {
+		return
+	}
+	switch host, _, err := net.SplitHostPort(c.VaultListen); {
+	case err != nil:
+		bad("vault_listen: %q is not host:port", c.VaultListen)
+	case c.VaultListen == c.APIListen:
+		bad("vault_listen: choose another port than that of api_listen; the paths of the two APIs collide")
+	case c.Dev && !isLoopback(host):
+		bad("vault_listen: a development node serves plain HTTP and so listens on loopback only; %q is not", c.VaultListen)
 	}
 }
 

@@ -28,7 +28,7 @@ func (n *node) issuers() (oidc.Reach, error) {
 
 // serves reports whether this node serves at an address.
 func (c *Config) serves(at netip.AddrPort) bool {
-	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
+	if !slices.ContainsFunc([]string{c.APIListen, c.PeerListen, c.MetricsListen, c.VaultListen}, func(listen string) bool { return portOf(listen) == at.Port() }) {
 		return false
 	}
 	own, _ := net.InterfaceAddrs()

@@ -76,6 +76,9 @@ type Server struct {
 	hurry   chan struct{} // closed by StopNow
 	hurried sync.Once
 	closers []closer // in the order of opening
+
+	vault     net.Listener // of vault_listen; nil without one
+	vaultHTTP *http.Server // serves it
 }
 
 type closer struct {
@@ -272,7 +275,7 @@ func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 		s.node.apiTLS.Store(apiTLS(files, cfg.ClientCertificates))
 		s.api = renewable{s.api, &s.node.apiTLS}
 	}
-	return nil
+	return s.openVault(cfg, d, svc)
 }
 
 // mount adds the doors for operations to a router.
@@ -311,8 +314,11 @@ func sourceOf(proxies []string) func(peer string, forwarded []string) string {
 
 // Run serves until ctx ends or the node has to stop, then closes everything.
 func (s *Server) Run(ctx context.Context) error {
-	served := make(chan error, 2)
+	served := make(chan error, 3)
 	go func() { served <- s.http.Serve(s.api) }()
+	if s.vault != nil {
+		go func() { served <- s.vaultHTTP.Serve(s.vault) }()
+	}
 	if s.scrapes != nil {
 		go func() { served <- s.scraped.Serve(s.scrapes) }()
 	}
@@ -338,7 +344,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	grace, cancel := context.WithTimeout(patient, 5*time.Second)
 	defer cancel()
-	for _, h := range []*http.Server{s.http, s.scraped} {
+	for _, h := range []*http.Server{s.http, s.vaultHTTP, s.scraped} {
 		if h != nil && h.Shutdown(grace) != nil {
 			h.Close()
 		}

@@ -134,7 +134,10 @@ func (d *Door) Methods(byMethod map[string]http.HandlerFunc) http.Handler {
 
 // Handler puts in front of next what comes before any route: the request id, the trace that the request is part of, the
 // checks of the path, and an answer where next panics.
-func (d *Door) Handler(next http.Handler) http.Handler {
+func (d *Door) Handler(next http.Handler) http.Handler { return d.HandlerWith(next, d.Error) }
+
+// HandlerWith is Handler for a listener whose errors have another form, which fail writes.
+func (d *Door) HandlerWith(next http.Handler, fail func(http.ResponseWriter, *http.Request, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		w.Header()[wire.HeaderRequestID] = []string{newRequestID()}
 		if parent := q.Header["Traceparent"]; len(parent) == 1 {
@@ -142,9 +145,10 @@ func (d *Door) Handler(next http.Handler) http.Handler {
 				q = q.WithContext(trace.With(q.Context(), trace.Request{ID: RequestID(w), Trace: id}))
 			}
 		}
-		defer d.recovered(w, q)
+		defer d.recovered(w, q, fail)
 		if err := checkPath(q); err != nil {
-			d.Refuse(w, q, OfNone, err)
+			d.Refused(OfNone, kms.CodeOf(err))
+			fail(w, q, err)
 			return
 		}
 		next.ServeHTTP(w, q)
@@ -182,7 +186,7 @@ func Host(q *http.Request) string {
 	return strings.Trim(addr, "[]")
 }
 
-func (d *Door) recovered(w http.ResponseWriter, q *http.Request) {
+func (d *Door) recovered(w http.ResponseWriter, q *http.Request, fail func(http.ResponseWriter, *http.Request, error)) {
 	p := recover()
 	if p == nil {
 		return
@@ -192,7 +196,7 @@ func (d *Door) recovered(w http.ResponseWriter, q *http.Request) {
 	}
 	// The panic value may hold anything of the request: only the stack goes to the log.
 	d.log.ErrorContext(Context(w, q), "panic in a handler", "method", q.Method, "stack", string(debug.Stack()))
-	d.Error(w, q, kms.AsError(errPanic{}))
+	fail(w, q, kms.AsError(errPanic{}))
 }
 
 type errPanic struct{}

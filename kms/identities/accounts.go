@@ -15,6 +15,7 @@ import (
 
 func accountUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpGetCallerIdentity] = gate.Reading(gate.Unchecked, callerIdentity)
+	all[kms.OpGetCallerIdentity].Or(gate.Reading(gate.Unchecked, describeToken))
 	all[kms.OpCreateAccount] = gate.Changing(gate.Unchecked, createAccount, replayCreateAccount, gate.Tells(createdAccountElements))
 	all[kms.OpListAccounts] = gate.Reading(gate.Unchecked, listAccounts)
 	all[kms.OpDisableAccount] = gate.Changing(gate.Unchecked, disableAccount, replayAccount, gate.Tells(accountElements))

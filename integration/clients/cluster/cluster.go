@@ -30,6 +30,7 @@ type Options struct {
 // Cluster is a running cluster of three unsealed nodes.
 type Cluster struct {
 	Nodes []string // URL of each node
+	Vault []string // URL of each node's door for Vault's clients
 	// URL sends each request to the next node, over plain HTTP; with TLS, which it passes through untouched, it does so
 	// connection by connection.
 	URL    string
@@ -194,6 +195,9 @@ func (c *Cluster) EnvFor(url string) []string {
 	}
 	return env
 }
+
+// VaultToken is the root's access key as Vault's clients present it.
+func (c *Cluster) VaultToken() string { return c.AccessKeyID + "." + c.SecretAccessKey }
 
 // Setenv puts Env into the environment of the test, for libraries that read it.
 func (c *Cluster) Setenv(t *testing.T) {

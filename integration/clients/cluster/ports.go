@@ -21,7 +21,7 @@ var ports struct {
 	held []net.PacketConn // one for each port that was given, until the process ends
 }
 
-// basePort returns a port p such that nothing listens on p to p+2 and p+100 to p+102, the layout of 'lockstep dev', and
+// basePort returns a port p such that nothing listens on p to p+2, or 100 or 200 above them, the layout of 'lockstep dev', and
 // no other test process is given one of them: the UDP port of each number stays bound as its reservation.
 func basePort() (int, error) {
 	ports.Lock()
@@ -32,12 +32,12 @@ func basePort() (int, error) {
 		}
 		base := ports.next
 		ports.next += 3
-		if held, ok := reserve(base, base+1, base+2, base+100, base+101, base+102); ok {
+		if held, ok := reserve(base, base+1, base+2, base+100, base+101, base+102, base+200, base+201, base+202); ok {
 			ports.held = append(ports.held, held...)
 			return base, nil
 		}
 	}
-	return 0, errors.New("no six ports are free")
+	return 0, errors.New("no nine ports are free")
 }
 
 func reserve(numbers ...int) (held []net.PacketConn, ok bool) {

@@ -130,7 +130,7 @@ func (c *Cluster) startDev(regions []string) error {
 		return err
 	}
 	log := filepath.Join(c.dir, "dev.log")
-	d.dev, err = spawn(log, "sh", "-c", untilPipeCloses, "dev", path, "dev", "--nodes", "3", "--base-port", strconv.Itoa(d.basePort),
+	d.dev, err = spawn(log, "sh", "-c", untilPipeCloses, "dev", path, "dev", "--nodes", "3", "--vault", "--base-port", strconv.Itoa(d.basePort),
 		"--env-file", d.envFile, "--account-id", account, "--regions", strings.Join(regions, ","))
 	if err != nil {
 		return err
@@ -149,6 +149,7 @@ func (c *Cluster) startDev(regions []string) error {
 		return fmt.Errorf("%w\n%s", err, tail(log))
 	}
 	c.Nodes = strings.Split(env["LOCKSTEP_ADDR"], ",")
+	c.Vault = strings.Split(env["LOCKSTEP_VAULT_ADDR"], ",")
 	c.AccessKeyID, c.SecretAccessKey = env["LOCKSTEP_ACCESS_KEY_ID"], env["LOCKSTEP_SECRET_ACCESS_KEY"]
 	addr, stop, err := rotate(c.Nodes)
 	if err != nil {
@@ -215,6 +216,7 @@ func (c *Cluster) startServers(regions []string) error {
 	for n := range 3 {
 		fmt.Fprintf(&peers, "  - {name: node-%d, addr: \"127.0.0.1:%d\"}\n", n, base+100+n)
 		s.addrs = append(s.addrs, fmt.Sprintf("https://127.0.0.1:%d", base+n))
+		c.Vault = append(c.Vault, fmt.Sprintf("https://127.0.0.1:%d", base+200+n))
 	}
 	for n := range 3 {
 		if err := s.configure(n, base, certs, peers.String(), regions); err != nil {
@@ -270,9 +272,10 @@ peers:
 regions: [%s]
 audit: {file: %q}
 allow_unlocked_memory: true
+vault_listen: 127.0.0.1:%d
 `, node, filepath.Join(s.dir, node, "data"), base+n, s.addrs[n], file(node+"-api.pem"), file(node+"-api-key.pem"),
 		base+100+n, base+100+n, file("ca.pem"), file(node+".pem"), file(node+"-key.pem"),
-		peers, account, strings.Join(regions, ", "), filepath.Join(s.dir, node, "audit.jsonl"))
+		peers, account, strings.Join(regions, ", "), filepath.Join(s.dir, node, "audit.jsonl"), base+200+n)
 	return os.WriteFile(s.config(n), []byte(text), 0o600)
 }
 

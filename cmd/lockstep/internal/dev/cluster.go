@@ -109,13 +109,18 @@ func (d *cluster) takeLock() error {
 	return nil
 }
 
-func (d *cluster) apiAddr(i int) string  { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+i) }
-func (d *cluster) peerAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+100+i) }
+func (d *cluster) apiAddr(i int) string   { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+i) }
+func (d *cluster) peerAddr(i int) string  { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+100+i) }
+func (d *cluster) vaultAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", d.o.basePort+200+i) }
 
 // checkPorts names a taken port before anything is started.
 func (d *cluster) checkPorts() error {
 	for i := range d.o.nodes {
-		for _, addr := range []string{d.apiAddr(i), d.peerAddr(i)} {
+		addrs := []string{d.apiAddr(i), d.peerAddr(i)}
+		if d.o.vault {
+			addrs = append(addrs, d.vaultAddr(i))
+		}
+		for _, addr := range addrs {
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
 				return fmt.Errorf("%s is taken; stop what listens there or choose another --base-port", addr)

@@ -36,6 +36,7 @@ type options struct {
 	envFile   string
 	accountID string
 	regions   []string
+	vault     bool
 }
 
 // Command returns 'lockstep dev'.
@@ -71,6 +72,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
 	f.StringSliceVar(&o.regions, "regions", []string{"us-east-1"}, "regions to serve; the first is the default")
+	f.BoolVar(&o.vault, "vault", false, "also serve Vault's HTTP API, 200 ports above each node's API")
 	cmd.PersistentFlags().IntVar(&o.basePort, "base-port", defaultPort, "API port of the first node; peers use the port 100 above")
 
 	cmd.AddCommand(unsealCommand(&o), &cobra.Command{
@@ -99,6 +101,8 @@ func (o *options) check() error {
 		return cli.Misuse("--nodes is between 1 and 7")
 	case o.basePort < 1024 || o.basePort+100+o.nodes > 65535:
 		return cli.Misuse("--base-port is between 1024 and %d", 65535-100-o.nodes)
+	case o.vault && o.basePort+200+o.nodes > 65535:
+		return cli.Misuse("with --vault, --base-port is between 1024 and %d", 65535-200-o.nodes)
 	case o.nodes > 100:
 		return cli.Misuse("--nodes would make API and peer ports meet")
 	}

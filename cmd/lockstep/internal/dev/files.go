@@ -51,6 +51,9 @@ dev: true
 `, n.name, filepath.Join(n.dir, "data"), d.apiAddr(i), d.apiAddr(i), d.peerAddr(i), d.peerAddr(i),
 			d.certPath("ca.pem"), d.certPath(n.name+".pem"), d.certPath(n.name+"-key.pem"),
 			peers.String(), d.o.accountID, strings.Join(d.o.regions, ", "), filepath.Join(n.dir, "audit.jsonl"))
+		if d.o.vault {
+			text += "vault_listen: " + d.vaultAddr(i) + "\n"
+		}
 		if err := cli.WriteFile(n.config, []byte(text), 0o600); err != nil {
 			return err
 		}
@@ -75,7 +78,7 @@ func (d *cluster) environment() [][2]string {
 	}
 	d.mu.Unlock()
 	s := d.secrets.Load()
-	return [][2]string{
+	return append([][2]string{
 		{"LOCKSTEP_ADDR", strings.Join(addrs, ",")},
 		{"LOCKSTEP_ACCESS_KEY_ID", s.AccessKeyID},
 		{"LOCKSTEP_SECRET_ACCESS_KEY", s.SecretAccessKey},
@@ -90,6 +93,23 @@ func (d *cluster) environment() [][2]string {
 		{"AWS_SECRET_ACCESS_KEY", s.SecretAccessKey},
 		{"AWS_REGION", d.o.regions[0]},
 		{"AWS_DEFAULT_REGION", d.o.regions[0]}, // what boto3 reads, and older clients
+	}, d.vaultEnvironment()...)
+}
+
+// vaultEnvironment is what --vault adds to the env file.
+func (d *cluster) vaultEnvironment() [][2]string {
+	if !d.o.vault {
+		return nil
+	}
+	var addrs []string
+	for i := range d.nodes {
+		addrs = append(addrs, "http://"+d.vaultAddr(i))
+	}
+	s := d.secrets.Load()
+	return [][2]string{
+		{"VAULT_ADDR", addrs[0]},
+		{"VAULT_TOKEN", s.AccessKeyID + "." + s.SecretAccessKey},
+		{"LOCKSTEP_VAULT_ADDR", strings.Join(addrs, ",")},
 	}
 }
 
@@ -142,6 +162,15 @@ The same from AWS's clients:
   aws --endpoint-url %[3]s kms describe-key --key-id alias/second
 
 `, self, first, second, d.o.regions[0])
+	if d.o.vault {
+		fmt.Fprintf(out, `The same from Vault's clients:
+
+  export VAULT_ADDR=http://%s
+  export VAULT_TOKEN="$LOCKSTEP_ACCESS_KEY_ID.$LOCKSTEP_SECRET_ACCESS_KEY"
+  curl -s -H "X-Vault-Token: $VAULT_TOKEN" $VAULT_ADDR/v1/transit/encrypt/second -d '{"plaintext":"aGVsbG8="}'
+
+`, d.vaultAddr(0))
+	}
 	if d.o.nodes > 1 && leader >= 0 {
 		fmt.Fprintf(out, `Kill the leader (node-%d); the others go on encrypting, and accept writes again within about a second:
 
@@ -159,7 +188,7 @@ func (d *cluster) printPowerShell(out io.Writer, took time.Duration, leader, pid
 	self := selfCommand(d.executable)
 	fmt.Fprintf(out, "\nLockstep is ready after %.1f s: %d nodes, unsealed with %d of %d shares.\n\nIn another PowerShell, first:\n\n",
 		took.Seconds(), d.o.nodes, d.secrets.Load().Threshold, len(d.secrets.Load().Shares))
-	for _, kv := range d.environment()[:3] {
+	for _, kv := range append(d.environment()[:3], d.vaultEnvironment()...) {
 		fmt.Fprintf(out, "  $env:%s = '%s'\n", kv[0], kv[1])
 	}
 	fmt.Fprintf(out, `

@@ -1,0 +1,95 @@
+package vault
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// object is a JSON object. A nil map or slice is written as null.
+type object = map[string]any
+
+// answer is what goes into Vault's envelope.
+type answer struct {
+	status     int // 0: 200
+	data, auth object
+	warnings   []string
+	top        object // members beside those of the envelope
+	bare       bool   // top is the whole body
+}
+
+func (r *request) respond(a *answer) {
+	if a == nil {
+		r.w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	body := a.top
+	if !a.bare {
+		body = object{"request_id": door.RequestID(r.w), "lease_id": "", "renewable": false, "lease_duration": 0,
+			"data": a.data, "wrap_info": nil, "warnings": append(a.warnings, r.unknown()...), "auth": a.auth}
+		maps.Copy(body, a.top)
+	}
+	r.door.send(r.w, r.http, cmp.Or(a.status, http.StatusOK), body)
+}
+
+func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body object) {
+	out, err := json.Marshal(body, json.Deterministic(true), json.FormatNilMapAsNull(true), json.FormatNilSliceAsNull(true))
+	defer clear(out)
+	if err != nil {
+		d.fail(w, q, err)
+		return
+	}
+	epoch, index := d.edge.Index()
+	d.edge.Write(w, status, epoch, index, out)
+}
+
+// errAbsent is Vault's answer to reading or listing what is not there: 404 with an empty list of errors.
+var errAbsent = errors.New("nothing is there")
+
+// fail answers an error. The body always has "errors", because some clients look for that and ignore the status.
+func (d *Door) fail(w http.ResponseWriter, q *http.Request, err error) {
+	if err == errAbsent {
+		d.send(w, q, http.StatusNotFound, object{"errors": []string{}})
+		return
+	}
+	d.edge.Failed(w, q, err)
+	e := kms.AsError(err)
+	status, message := render(e)
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", strconv.Itoa(max(1, int((e.RetryAfter+time.Second-1)/time.Second))))
+	}
+	d.send(w, q, status, object{"errors": []string{message}})
+}
+
+// render returns the status and text of an error. Where clients look for Vault's words, the text begins with them.
+func render(e *kms.Error) (status int, message string) {
+	message = strings.ToValidUTF8(e.Message, "?")
+	switch e.Code {
+	case kms.CodeUnauthenticated:
+		return http.StatusForbidden, "permission denied"
+	case kms.CodeAccessDenied:
+		return http.StatusForbidden, "permission denied: " + message
+	case kms.CodeSealed:
+		return http.StatusServiceUnavailable, "Vault is sealed"
+	case kms.CodeInvalidCiphertext, kms.CodeIncorrectKey:
+		return http.StatusBadRequest, "cipher: message authentication failed"
+	case kms.CodeConflict, kms.CodeIssuerUnreachable: // nothing was changed, and a retry may succeed
+		return http.StatusServiceUnavailable, message
+	case kms.CodeOutcomeUnknown:
+		// Vault's Go client repeats a write after any 5xx but this one, and nothing marks it as the same: a key would rotate twice.
+		return http.StatusNotImplemented, "the change may or may not have been made: read the current state before you send it again"
+	}
+	if e.Code.Class() == kms.ClassState {
+		return http.StatusBadRequest, message
+	}
+	return door.Status(e.Code), message
+}

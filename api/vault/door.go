@@ -1,0 +1,162 @@
+// Package vault is the door for clients of HashiCorp Vault's and OpenBao's HTTP API. It has a listener of its own, because its
+// paths collide with those of the REST door. docs/vault.md lists what it serves.
+//
+// The door keeps no state and decides nothing: a token is an access key or a session, a transit key is a key with an alias, and
+// every request becomes one or more ordinary calls of the gate, which are recorded under one request id.
+//
+// The invariant that matters most: a parameter that Vault knows is either honoured or refused.
+package vault
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+)
+
+// doorName is the door's name in audit records and metrics.
+const doorName = "vault"
+
+// Service is what the door calls; *service.Service is one.
+type Service interface {
+	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
+}
+
+// Node answers what clients may ask without a token, sealed or not.
+type Node interface {
+	Health() wire.HealthAnswer
+	SealStatus() wire.SealStatus
+}
+
+// Config is what New needs.
+type Config struct {
+	Service      Service
+	Node         Node
+	Door         *door.Door
+	MaxPlaintext int // bytes that encrypt takes; 0: the service's default
+}
+
+// Door serves Vault's API. It is safe for concurrent use.
+type Door struct {
+	service      Service
+	node         Node
+	edge         *door.Door
+	maxPlaintext int
+	routes       []route
+}
+
+// New returns the door.
+func New(c Config) *Door {
+	return &Door{service: c.Service, node: c.Node, edge: c.Door, maxPlaintext: c.MaxPlaintext,
+		routes: slices.Concat(systemRoutes, tokenRoutes)}
+}
+
+// Handler returns the handler of the door's listener.
+func (d *Door) Handler() http.Handler { return d.edge.HandlerWith(http.HandlerFunc(d.serve), d.fail) }
+
+// Vault's verbs. POST is the same as PUT, and GET with ?list=true the same as LIST.
+const (
+	read   = http.MethodGet
+	write  = http.MethodPut
+	remove = http.MethodDelete
+	list   = "LIST"
+)
+
+// handler serves one verb at one path. A nil answer is 204.
+type handler func(*request) (*answer, error)
+
+type verbs map[string]handler
+
+// route is a path below /v1/. A segment {name} matches any one segment. The last may be {name?}, which can be left out, or
+// {name...}, which matches all the rest. The first route that matches serves.
+type route struct {
+	path  string
+	verbs verbs
+}
+
+// match returns the values of the route's variables.
+func (rt route) match(path string) (map[string]string, bool) {
+	var vars map[string]string
+	for want := range strings.SplitSeq(rt.path, "/") {
+		segment, rest, _ := strings.Cut(path, "/")
+		switch {
+		case want[0] != '{':
+			if segment != want {
+				return nil, false
+			}
+			path = rest
+			continue
+		case strings.HasSuffix(want, "...}"):
+			segment, rest = path, ""
+		case segment == "" && !strings.HasSuffix(want, "?}"):
+			return nil, false
+		}
+		if vars == nil {
+			vars = map[string]string{}
+		}
+		vars[strings.Trim(want, "{}?.")], path = segment, rest
+	}
+	return vars, path == ""
+}
+
+func verbOf(q *http.Request) string {
+	switch q.Method {
+	case http.MethodPost:
+		return write
+	case http.MethodGet, http.MethodHead:
+		if listing, _ := strconv.ParseBool(q.URL.Query().Get("list")); listing {
+			return list
+		}
+		return read
+	}
+	return q.Method
+}
+
+func (d *Door) find(w http.ResponseWriter, q *http.Request) (handler, map[string]string, error) {
+	if path, ok := strings.CutPrefix(q.URL.Path, "/v1/"); ok {
+		for _, rt := range d.routes {
+			vars, ok := rt.match(path)
+			if !ok {
+				continue
+			}
+			if serve := rt.verbs[verbOf(q)]; serve != nil {
+				return serve, vars, nil
+			}
+			allow := strings.Replace(strings.Join(slices.Sorted(maps.Keys(rt.verbs)), ", "), write, "POST, PUT", 1)
+			w.Header().Set("Allow", allow)
+			return nil, nil, kms.Errorf(kms.CodeMethodNotAllowed, "unsupported operation: this path takes %s", allow)
+		}
+	}
+	return nil, nil, kms.Errorf(kms.CodeNotFound, "unsupported path: of Vault's API, Lockstep serves logins, transit at /v1/transit, and KV version 2")
+}
+
+func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
+	serve, vars, err := d.find(w, q)
+	if err != nil {
+		d.edge.Refused(doorName, kms.CodeOf(err))
+		d.fail(w, q, err)
+		return
+	}
+	body, err := d.edge.ReadBody(w, q)
+	defer body.Release()
+	if d.edge.Serving.Enter() {
+		defer d.edge.Serving.Leave()
+	} else {
+		err = door.Busy()
+	}
+	r := d.newRequest(w, q, vars, body.Bytes, err)
+	defer r.wipe()
+	a, err := serve(r)
+	if err != nil {
+		d.fail(w, q, err)
+		return
+	}
+	r.respond(a)
+}

@@ -1,0 +1,119 @@
+package vault
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/identities"
+)
+
+var tokenRoutes = []route{
+	{"auth/approle/login", verbs{write: loginAppRole}},
+	{"auth/jwt/login", verbs{write: loginJWT}},
+	{"auth/kubernetes/login", verbs{write: loginJWT}},
+	{"auth/token/lookup-self", verbs{read: lookupSelf, write: lookupSelf}},
+	{"auth/token/renew-self", verbs{write: renewSelf}},
+	{"auth/token/create", verbs{write: createToken}},
+	// Clients revoke their token when they stop. Deleting the access key would lock them out for good, and answering 204 would tell
+	// somebody whose token has leaked that it is dead.
+	{"auth/token/revoke-self", verbs{write: unsupported("the token was not revoked: it ends with its access key " +
+		"('lockstep access-key disable'), or with its role's sessions ('lockstep role revoke-sessions')")}},
+}
+
+// defaultLease is the lease of a fixed token. The token outlives it, but clients log in again without pause if the lease is 0.
+const defaultLease = time.Hour
+
+// identify authenticates the token. That needs no right.
+func (r *request) identify() (*identities.Token, error) {
+	return call[identities.Token](r, kms.OpGetCallerIdentity, &identities.TokenRequest{}, leased)
+}
+
+// granted is the answer to a login or renewal. Sessions are called renewable, too: clients log in again when a renewal is denied,
+// but some never do with a token that is not renewable.
+func granted(token kms.SensitiveString, accessor string, lease time.Duration, metadata object) *answer {
+	return &answer{auth: object{
+		"client_token": token, "accessor": accessor, "policies": []string{}, "token_policies": []string{}, "metadata": metadata,
+		"lease_duration": seconds(lease), "renewable": true, "entity_id": "", "token_type": "service", "orphan": true,
+		"mfa_requirement": nil, "num_uses": 0,
+	}}
+}
+
+// seconds is never 0, which would mean "for ever".
+func seconds(d time.Duration) int { return max(1, int(d/time.Second)) }
+
+func metadataOf(t *identities.Token) object { return object{"role_name": t.Name, "arn": t.ARN} }
+
+func loginAppRole(r *request) (*answer, error) {
+	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
+	r.refused = cmp.Or(r.refused, r.malformed) // the credentials are in the body: without it, nobody could be told what is wrong
+	t, err := r.identify()
+	if kms.CodeOf(err) == kms.CodeUnauthenticated {
+		return nil, kms.Errorf(kms.CodeValidation, "invalid role or secret ID")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return granted(r.token, t.AccessKeyID, defaultLease, metadataOf(t)), nil
+}
+
+func loginJWT(r *request) (*answer, error) {
+	q := &kms.AssumeRoleWithWebIdentityRequest{RoleARN: r.text("role"), RoleSessionName: doorName,
+		WebIdentityToken: kms.SensitiveString(strings.TrimSpace(r.text("jwt")))}
+	if !strings.HasPrefix(q.RoleARN, "arn:") {
+		r.refuse("role must be the ARN of a role, such as arn:aws:iam::000000000000:role/NAME")
+	}
+	s, err := call[kms.SessionAnswer](r, kms.OpAssumeRoleWithWebIdentity, q)
+	if err != nil {
+		return nil, err
+	}
+	return granted(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), object{"role": q.RoleARN, "arn": s.AssumedRoleARN}), nil
+}
+
+func lookupSelf(r *request) (*answer, error) {
+	t, err := r.identify()
+	if err != nil {
+		return nil, err
+	}
+	data := object{
+		"id": r.token, "accessor": t.AccessKeyID, "policies": []string{}, "path": "auth/approle/login", "meta": metadataOf(t),
+		"display_name": t.Name, "num_uses": 0, "orphan": true, "creation_time": 0, "creation_ttl": 0, "ttl": 0, "expire_time": nil,
+		"explicit_max_ttl": 0, "renewable": false, "entity_id": "", "type": "service",
+	}
+	if !t.Expires.IsZero() {
+		life := seconds(t.Expires.Sub(t.Issued))
+		data["creation_time"], data["creation_ttl"], data["explicit_max_ttl"] = t.Issued.Unix(), life, life
+		data["ttl"], data["expire_time"] = seconds(time.Until(t.Expires)), t.Expires
+		data["path"], data["renewable"] = "auth/token/create", true // see granted
+	}
+	return &answer{data: data}, nil
+}
+
+// renewSelf confirms that a fixed token still works. It prolongs nothing.
+func renewSelf(r *request) (*answer, error) {
+	lease := cmp.Or(r.duration("increment"), defaultLease)
+	t, err := call[identities.Token](r, kms.OpGetCallerIdentity, &identities.TokenRequest{Renew: true}, leased)
+	if err != nil {
+		return nil, err
+	}
+	return granted(r.token, t.AccessKeyID, lease, metadataOf(t)), nil
+}
+
+// createToken makes a session with the caller's own rights, which ends with the caller's access key at the latest.
+func createToken(r *request) (*answer, error) {
+	r.forbid("a child token has the rights of its parent; for fewer, make a user or a role", "policies", "entity_alias")
+	r.forbid("a child token is a session with a fixed end", "id", "period", "num_uses", "no_parent")
+	ttl := cmp.Or(r.duration("ttl"), r.duration("lease"), defaultLease)
+	ttl = min(ttl, cmp.Or(r.duration("explicit_max_ttl"), ttl))
+	if ttl < 15*time.Minute || ttl > 36*time.Hour {
+		r.refuse("ttl must be from 15m to 36h")
+	}
+	s, err := call[kms.SessionTokenAnswer](r, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{DurationSeconds: new(seconds(ttl))})
+	if err != nil {
+		return nil, err
+	}
+	a := granted(s.SessionToken, s.AccessKeyID, time.Until(s.Expiration), nil)
+	a.auth["orphan"], a.auth["renewable"] = false, false // there is no login to repeat
+	return a, nil
+}

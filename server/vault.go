@@ -1,0 +1,28 @@
+package server
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/vault"
+)
+
+// openVault listens for Vault's clients, if the node is to. They share the API's certificate and its limits on requests.
+func (s *Server) openVault(cfg Config, d *door.Door, svc vault.Service) error {
+	if cfg.VaultListen == "" {
+		return nil
+	}
+	l, err := net.Listen("tcp", cfg.VaultListen)
+	if err != nil {
+		return fmt.Errorf("vault_listen: %w", err)
+	}
+	s.closeLater("Vault listener", func() error { return ignoreClosed(l.Close()) })
+	s.vault = l
+	if s.node.apiTLS.Load() != nil {
+		s.vault = renewable{l, &s.node.apiTLS}
+	}
+	v := vault.New(vault.Config{Service: svc, Node: s.node, Door: d, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
+	s.vaultHTTP = door.Server(v.Handler(), s.logs.Of("api"))
+	return nil
+}
