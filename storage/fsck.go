@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 )
 
@@ -136,9 +135,9 @@ func (r *Report) checkLog(path string, found []span, o FsckOptions) error {
 	for i := 1; i < len(found); i++ {
 		r.Gaps = append(r.Gaps, Gap{From: found[i-1].to + 1, To: found[i].from - 1})
 	}
-	var bolt *raftboltdb.BoltStore
+	var bolt *boltStore
 	if err := guarded(func() (err error) {
-		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second}})
+		bolt, err = openBoltStore(path, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 		return err
 	}); err != nil {
 		return err

@@ -113,7 +113,8 @@ func damaged(format string, args ...any) error {
 type boltFile struct {
 	io.ReaderAt
 	boltMeta
-	used []bool // by page
+	used  []bool // by page
+	spare []byte // of the last leaf that was read, for the next page
 }
 
 // page is one page with those that belong to it, or the leaf within a bucket's value.
@@ -142,7 +143,10 @@ func openBolt(r io.ReaderAt, size int64) (*boltFile, error) {
 
 // page reads the page with that id, which nothing else may use.
 func (f *boltFile) page(id uint64) (*page, error) {
-	p := &page{name: fmt.Sprintf("page %d", id), head: make([]byte, f.pageSize), rest: f}
+	p := &page{name: fmt.Sprintf("page %d", id), head: f.spare, rest: f}
+	if f.spare = nil; p.head == nil {
+		p.head = make([]byte, f.pageSize)
+	}
 	if id >= f.pages {
 		return nil, damaged("%s: there is none", p.name)
 	}
@@ -234,7 +238,7 @@ func (p *page) elements(low, high []byte, do func(element) error) error {
 	return nil
 }
 
-// tree calls do for each element in the leaves under a page, in order.
+// tree calls do for each element in the leaves under a page, in order. An element is good until do returns.
 func (f *boltFile) tree(id uint64, low, high []byte, depth int, do func(element) error) error {
 	p, err := f.page(id)
 	switch {
@@ -243,6 +247,7 @@ func (f *boltFile) tree(id uint64, low, high []byte, depth int, do func(element)
 	case p.count == 0 || depth > maxDepth || p.flags != branchPage && p.flags != leafPage:
 		return damaged("%s: it is no page of a tree", p.name)
 	case p.flags == leafPage:
+		defer func() { f.spare = p.head }()
 		return p.elements(low, high, do)
 	}
 	var children []element
