@@ -108,6 +108,8 @@ audit:
   #election_timeout: 350ms
   #commit_timeout: 5ms
   #trailing_logs: 200000
+  #trailing_bytes: 33554432
   #snapshot_threshold: 50000
+  #snapshot_bytes: 8388608
   #snapshot_interval: 30s
   #checkpoint_interval: 1m

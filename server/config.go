@@ -140,8 +140,10 @@ type RaftConfig struct {
 	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a candidate without a majority tries again"`
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"longest wait before followers hear of a commit on an idle log"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
+	TrailingBytes      int64         `yaml:"trailing_bytes" help:"bytes of log entries kept behind a snapshot, if that is less than trailing_logs; those since the snapshot before it stay. 0 is no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
-	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether a snapshot is due"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"bytes of log entries after which a snapshot is taken, or a quarter of the last snapshot's size if that is more. 0 is no limit"`
+	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }
 
@@ -160,7 +162,8 @@ func defaultConfig() Config {
 		Log:    LogConfig{Level: "info", Format: "text"},
 		Limits: LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000, MaxPlaintextBytes: 4096},
 		Raft: RaftConfig{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond, CommitTimeout: 5 * time.Millisecond,
-			TrailingLogs: 200_000, SnapshotThreshold: 50_000, SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},
+			TrailingLogs: 200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
+			SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},
 	}
 }
 
@@ -285,6 +288,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Raft.SnapshotInterval != 0 && c.Raft.SnapshotInterval < 5*time.Millisecond || c.Raft.CheckpointInterval < 0 {
 		bad("raft: snapshot_interval is at least 5ms, checkpoint_interval not negative")
+	}
+	if c.Raft.SnapshotBytes < 0 || c.Raft.TrailingBytes != 0 && c.Raft.TrailingBytes < 4<<20 { // more than can be in flight
+		bad("raft: trailing_bytes is 0 or at least 4194304, snapshot_bytes not negative")
 	}
 	if c.LevelSoak < time.Second {
 		bad("level_soak: at least 1s; 'lockstep operator level take' takes a level at once")

@@ -78,6 +78,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 		{"several at once", "name: UPPER\n", []string{"name:", "data_dir:", "peer_tls:", "audit.file:"}},
 		{"duplicate peer", goodConfig + "  - {name: node-2, addr: \"127.0.0.1:8309\"}\n", []string{"node-2 stands twice"}},
 		{"short token", goodConfig + "init_token: short\n", []string{"init_token"}},
+		{"too little of the log", goodConfig + "raft: {trailing_bytes: 32}\n", []string{"trailing_bytes"}},
 		{"intervals that Raft refuses", goodConfig + "raft: {snapshot_interval: 1ms}\n", []string{"snapshot_interval"}},
 		{"addresses that no node can tell", strings.Replace(goodConfig, "api_tls:", "api_addr: \"https://k\u00e4se:8200\"\napi_tls:", 1), []string{"api_addr"}},
 		{"places that are none", goodConfig + "issuer_hosts: [issuer.example, 10.0.0.0/8, \"https://issuer.example\"]\n", []string{"issuer_hosts: \"https://issuer.example\" is neither"}},

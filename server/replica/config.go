@@ -66,6 +66,7 @@ type Timing struct {
 	HeartbeatTimeout, ElectionTimeout, LeaderLease, CommitTimeout time.Duration // 400 ms, 400 ms, 300 ms, 5 ms
 
 	TrailingLogs, SnapshotThreshold uint64        // 200,000 and 50,000
+	TrailingBytes, SnapshotBytes    int64         // no limit
 	SnapshotInterval                time.Duration // 30 s
 
 	Propose time.Duration // how long a proposal looks for a leader, and from a fault on for its outcome: 2 s

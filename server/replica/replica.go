@@ -126,6 +126,7 @@ func (r *Replica) raftConfig() consensus.Config {
 	c := consensus.Config{
 		Name: r.name, Dir: own.Dir, FSM: r.fsm, Transport: r.transport, Boot: r.clock.Boot,
 		Raft: times, Ask: t.Confirm, Remind: t.Join, Contact: t.Contact,
+		SnapshotBytes: t.SnapshotBytes, TrailingBytes: t.TrailingBytes,
 		Log: r.cfg.Log, Logger: r.log, RaftLogger: r.cfg.RaftLogger,
 		Quarantined: r.quarantined, Quarantine: r.quarantine, ApplyHook: r.cfg.ApplyHook,
 		Forgot: func(member, why string) { r.tell(Event{Name: EventForgot, Member: member, Reason: why}) },

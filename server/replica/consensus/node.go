@@ -40,6 +40,8 @@ type Config struct {
 	Remind  time.Duration // between looks whether there is something to tell them
 	Contact time.Duration // for so long a candidate may count a vote that it was given
 
+	SnapshotBytes, TrailingBytes int64 // what Raft's thresholds are in entries, see compact.go; 0: no limit
+
 	Log        storage.LogOptions // OnTrouble and OnRecovered are taken
 	Logger     *slog.Logger
 	RaftLogger *slog.Logger // of Raft's own lines
@@ -69,6 +71,7 @@ type Node struct {
 	kept    *storage.SnapshotStore
 	entries raft.LogStore // store behind a cache; its reads never park
 	wire    *raft.NetworkTransport
+	backlog backlog
 
 	trouble    atomic.Pointer[error]  // of the log; nil when none
 	left       atomic.Bool            // Leave was called
@@ -82,6 +85,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, ctx: ctx, id: cfg.Dir.NodeID(), fsm: cfg.FSM, log: cfg.Logger,
 		introduced: make(chan struct{}), running: make(chan struct{}),
+		backlog: backlog{least: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
 	}
 	if err := n.start(); err != nil {
 		return nil, err
@@ -129,6 +133,7 @@ func (n *Node) start() (err error) {
 	close(n.running)
 	n.RegisterObserver(raft.NewObserver(nil, false, n.countLeaders))
 	n.store.Arm()
+	go n.snapshotWhenDue()
 	return nil
 }
 

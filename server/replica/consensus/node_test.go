@@ -40,7 +40,7 @@ func (s unreadableStore) GetLog(index uint64, l *raft.Log) error {
 }
 
 // startAlone runs a node on the data directory at path, and has it lead.
-func startAlone(t *testing.T, path string) *alone {
+func startAlone(t *testing.T, path string, changes ...func(*Config)) *alone {
 	t.Helper()
 	ca, err := transport.NewCA("test", transport.Validity{})
 	if err != nil {
@@ -72,14 +72,18 @@ func startAlone(t *testing.T, path string) *alone {
 	a := &alone{t: t}
 	begun := time.Now()
 	ctx, cancel := context.WithCancel(context.Background())
-	a.Node, err = Open(ctx, Config{
+	cfg := Config{
 		Name: "node1", Dir: dir, FSM: fsm.New(fsm.Options{}), Transport: wire, Boot: func() time.Duration { return time.Since(begun) },
 		Raft: raft.DefaultConfig(), Ask: time.Second, Remind: 50 * time.Millisecond, Contact: time.Second,
 		Log:    storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return unreadableStore{s, a} }},
 		Logger: slog.New(slog.DiscardHandler), RaftLogger: slog.New(slog.DiscardHandler),
 		Quarantined: func() string { return "" }, Quarantine: func(why string) { a.separate.Store(&why) },
 		Forgot: func(string, string) {}, Trouble: func(error) {},
-	})
+	}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	a.Node, err = Open(ctx, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

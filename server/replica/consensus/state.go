@@ -23,6 +23,7 @@ func (s sealedOff) Restore(from io.ReadCloser) error {
 		return err
 	}
 	if kept, err := s.snapshots.List(); err == nil && len(kept) > 0 { // the newest first
+		s.n.backlog.covered(s.n.backlog.applied.Load(), kept[0])
 		s.n.formed.Store(max(s.n.formed.Load(), kept[0].ConfigurationIndex))
 		if end := s.n.installing.Load(); end != nil && *end == (logEnd{kept[0].Term, kept[0].Index}) {
 			s.n.dropSuperseded(*end)
@@ -36,12 +37,18 @@ func (s sealedOff) Snapshot() (raft.FSMSnapshot, error) {
 	if why := s.n.cfg.Quarantined(); why != "" {
 		return nil, rpc.Errorf(rpc.KindQuarantined, "no snapshot is made of a state that differs from the majority's: %s", why)
 	}
-	return s.FSM.Snapshot()
+	state, err := s.FSM.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	return &ownSnapshot{FSMSnapshot: state, n: s.n, applied: s.n.backlog.applied.Load()}, nil
 }
 
 // ApplyBatch implements raft.BatchingFSM.
 func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
+	var bytes int64
 	for _, l := range logs {
+		bytes += int64(len(l.Data))
 		if l.Type == raft.LogConfiguration {
 			s.n.formed.Store(l.Index)
 		}
@@ -53,5 +60,11 @@ func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
 			logs[i] = &changed
 		}
 	}
-	return s.FSM.ApplyBatch(logs)
+	epoch := s.View().Epoch()
+	answers := s.FSM.ApplyBatch(logs)
+	if s.View().Epoch() != epoch { // one small entry restored a backup, and a start would read all of that again
+		bytes += s.n.backlog.state.Load()
+	}
+	s.n.backlog.add(bytes)
+	return answers
 }

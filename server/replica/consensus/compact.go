@@ -1,0 +1,102 @@
+package consensus
+
+import (
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// Raft counts entries, to take a snapshot and to cut the log behind it. But an entry has anything from a dozen bytes to 256 KiB, and
+// disk space and the time of a start go by bytes. So bytes are counted here as well, and whichever limit comes first applies.
+
+// stateShare keeps a large state from being written all the time: a snapshot is due by bytes only after this fraction of the last one's size.
+const stateShare = 4
+
+// backlog is what a start would have to apply on top of the newest snapshot.
+type backlog struct {
+	least int64         // Config.SnapshotBytes
+	wake  chan struct{} // capacity 1: a snapshot may be due
+
+	applied atomic.Int64 // bytes of entries since the node started
+	saved   atomic.Int64 // how many of them the newest snapshot covers
+	state   atomic.Int64 // bytes of that snapshot
+}
+
+func (b *backlog) add(bytes int64) {
+	if b.applied.Add(bytes); b.due() {
+		select {
+		case b.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (b *backlog) due() bool {
+	return b.least > 0 && b.applied.Load()-b.saved.Load() >= max(b.least, b.state.Load()/stateShare)
+}
+
+// covered notes a snapshot that was begun when so many bytes were applied.
+func (b *backlog) covered(applied int64, by *raft.SnapshotMeta) {
+	b.state.Store(by.Size)
+	b.saved.Store(applied)
+}
+
+// snapshotWhenDue takes the snapshots that are due by bytes, until the node closes.
+func (n *Node) snapshotWhenDue() {
+	for {
+		select {
+		case <-n.backlog.wake:
+		case <-n.ctx.Done():
+			return
+		}
+		for n.ctx.Err() == nil && n.backlog.due() && n.Snapshot().Error() != nil { // Raft has logged why
+			transport.Pause(n.ctx, n.cfg.Raft.SnapshotInterval)
+		}
+	}
+}
+
+// ownSnapshot is a snapshot that this node takes, for whatever reason.
+type ownSnapshot struct {
+	raft.FSMSnapshot
+	n       *Node
+	applied int64 // of the backlog when it was begun
+	durable bool
+}
+
+// Persist implements raft.FSMSnapshot.
+func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
+	err := s.FSMSnapshot.Persist(sink) // which closes the sink
+	s.durable = err == nil
+	return err
+}
+
+// Release implements raft.FSMSnapshot. Raft calls it after it has cut the log by entries.
+func (s *ownSnapshot) Release() {
+	s.FSMSnapshot.Release()
+	if !s.durable {
+		return
+	}
+	kept, err := s.n.kept.List()
+	if err == nil && len(kept) > 0 {
+		s.n.backlog.covered(s.applied, kept[0])
+		err = s.n.trim(kept)
+	}
+	if err != nil {
+		s.n.log.Warn("old log entries could not be deleted; it is tried again after the next snapshot", "error", err)
+	}
+}
+
+// trim deletes the entries that lie more than TrailingBytes behind the newest of the kept snapshots. Those from the oldest one on stay: a start
+// falls back to it when the newest is damaged, and a follower may just be installing it.
+func (n *Node) trim(kept []*raft.SnapshotMeta) error {
+	if n.cfg.TrailingBytes <= 0 {
+		return nil
+	}
+	last, err := n.store.Beyond(kept[0].Index, n.cfg.TrailingBytes)
+	if err != nil || last == 0 {
+		return err
+	}
+	return n.entries.DeleteRange(0, min(last, kept[len(kept)-1].Index-1))
+}

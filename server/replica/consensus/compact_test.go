@@ -1,0 +1,137 @@
+package consensus
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+)
+
+const recordSize = 10_000
+
+// put writes a record of recordSize and returns the index.
+func (a *alone) put(id int) uint64 {
+	a.t.Helper()
+	txn := fsm.Txn{Event: "test", Based: time.Now().UnixMilli(), Writes: []fsm.Write{
+		{Kind: fsm.KindKey, ID: fsm.ID(fmt.Sprint(id)), Revision: a.LastIndex() + 1, Term: 1, Body: make([]byte, recordSize)},
+	}}
+	rand.Read(txn.ID[:])
+	data, err := fsm.EncodeBatch(txn.Based, []fsm.Txn{txn})
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	f := a.Apply(data, 0)
+	if err := f.Error(); err != nil {
+		a.t.Fatal(err)
+	}
+	return f.Index()
+}
+
+// saveAfter writes so many records and takes a snapshot.
+func (a *alone) saveAfter(records int) *raft.SnapshotMeta {
+	a.t.Helper()
+	for id := range records {
+		a.put(id)
+	}
+	if err := a.Snapshot().Error(); err != nil {
+		a.t.Fatal(err)
+	}
+	return a.newest()
+}
+
+func (a *alone) newest() *raft.SnapshotMeta {
+	if kept, _ := a.kept.List(); len(kept) > 0 {
+		return kept[0]
+	}
+	return &raft.SnapshotMeta{}
+}
+
+// savesAfter fails unless the node takes its next snapshot by itself after exactly so many records.
+func (a *alone) savesAfter(records int) {
+	a.t.Helper()
+	before := a.newest().Index
+	for i := 1; i < records; i++ {
+		if a.put(0); a.backlog.due() || a.newest().Index != before {
+			a.t.Fatalf("a snapshot is due after %d records, want %d", i, records)
+		}
+	}
+	index := a.put(0)
+	a.until("it takes a snapshot", func() bool { return a.newest().Index == index && !a.backlog.due() })
+}
+
+func snapshotEvery(records int64) func(*Config) {
+	return func(c *Config) { c.SnapshotBytes = records * recordSize }
+}
+
+func TestSnapshotIsDueByBytes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := startAlone(t, dir, snapshotEvery(3))
+	a.savesAfter(3)
+	a.savesAfter(3)
+	a.put(0)
+	a.stop()
+	startAlone(t, dir, snapshotEvery(3)).savesAfter(2) // what it applied again counts
+}
+
+func TestLargeStateIsSavedLessOften(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := startAlone(t, dir)
+	a.saveAfter(5*stateShare - 2)
+	a.stop()
+	a = startAlone(t, dir, snapshotEvery(1))
+	a.savesAfter(5)
+	a.savesAfter(5)
+}
+
+func TestRefusedSnapshotIsTriedAgain(t *testing.T) {
+	t.Parallel()
+	var refusals atomic.Int32
+	a := startAlone(t, t.TempDir(), snapshotEvery(1), func(c *Config) {
+		c.Raft.SnapshotInterval = 5 * time.Millisecond
+		c.Quarantined = func() string {
+			if refusals.Add(-1) >= 0 {
+				return "it differs"
+			}
+			return ""
+		}
+	})
+	refusals.Store(3)
+	a.savesAfter(1)
+}
+
+func TestLogIsKeptByBytes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := startAlone(t, dir, func(c *Config) { c.TrailingBytes = 4.5 * recordSize })
+	beginsAt := func(want uint64) {
+		t.Helper()
+		if first, err := a.store.FirstIndex(); first != want || err != nil {
+			t.Fatalf("the log begins at %d (%v), want %d", first, err, want)
+		}
+	}
+	a.saveAfter(3)
+	beginsAt(1)
+	a.saveAfter(3)
+	older := a.saveAfter(2)
+	beginsAt(older.Index - 4)
+
+	// The older snapshot stays of use, however much was written since.
+	newest := a.saveAfter(10)
+	beginsAt(older.Index)
+	want := a.fsm.View().Digest()
+	a.stop()
+	if err := os.Truncate(filepath.Join(dir, "raft", "snapshots", newest.ID+".snap"), newest.Size/2); err != nil {
+		t.Fatal(err)
+	}
+	a = startAlone(t, dir)
+	a.until("it has its state again", func() bool { return a.fsm.View().Digest() == want })
+}
