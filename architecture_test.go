@@ -101,7 +101,7 @@ var imports = map[string][]string{
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/vault", "api/sys"},
 
 	"cmd/lockstep": {"text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
-		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",
+		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/secretcmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",
 		"cmd/lockstep/internal/statuscmd", "cmd/lockstep/internal/migratecmd"},
 	"cmd/lockstep/internal/auditcmd":  {"text", "api/client", "kms", "audit/chain", "audit/verify", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cli":       {"text", "api/client", "transport", "kms"},
@@ -109,9 +109,10 @@ var imports = map[string][]string{
 	"cmd/lockstep/internal/statuscmd": {"api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/keycmd":    {"text", "api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cryptocmd": {"text", "api/client", "kms", "cmd/lockstep/internal/cli"},
+	"cmd/lockstep/internal/secretcmd": {"api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/iamcmd":    {"api/client", "kms", "auth/policy", "cmd/lockstep/internal/cli"},
 
-	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "api/client", "kms", "cmd/lockstep/internal/cli"},
+	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "cmd/lockstep/internal/keycmd", "api/client", "kms", "cmd/lockstep/internal/cli"},
 
 	// importable fakes and harnesses, for tests only
 	"kms/service/servicetest": {"*"},

@@ -286,6 +286,7 @@ type (
 		ImportType             ImportType      `json:"import_type,omitempty" is:"noted"`
 		KeyMaterialID          string          `json:"key_material_id,omitempty" is:"noted,Material"`
 		KeyMaterialDescription string          `json:"key_material_description,omitempty" is:"noted"`
+		Vault                  *VaultImport    `json:"vault,omitempty" since:"2"` // for a version of a transit key of Vault
 	}
 
 	// KeyMaterialAnswer names a key and one of its materials.

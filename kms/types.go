@@ -52,6 +52,7 @@ type Material struct {
 	Missing     bool         `cbor:"6,keyasint,omitempty"` // imported once, and deleted or expired since: there is no record
 	Expires     int64        `cbor:"7,keyasint,omitempty"` // of imported material: when it is deleted; 0: never
 	Description string       `cbor:"8,keyasint,omitempty"` // of imported material, given with the import
+	Vault       *VaultForm   `cbor:"9,keyasint,omitempty"` // nil: it was not moved from Vault
 }
 
 // RotationType says what made a material the current one.

@@ -15,6 +15,7 @@ var Table = []*Feature{
 	AccountAliases,
 	AutoUnseal,
 	Secrets,
+	MovedKeys,
 }
 
 // Level 2.
@@ -43,6 +44,9 @@ var (
 
 	// Secrets are what Vault's clients know as KV.
 	Secrets = &Feature{Name: "Secrets", Level: 2, Records: []fsm.Kind{fsm.KindSecret, fsm.KindSecretValue}}
+
+	// MovedKeys remember how Vault used their material.
+	MovedKeys = &Feature{Name: "Keys moved from Vault", Level: 2, Fields: []string{"kms.Material.Vault", "kms.VaultForm.Cipher", "kms.VaultForm.KDF"}}
 
 	// AccountAliases are stored with the account.
 	AccountAliases = &Feature{Name: "Aliases of accounts", Level: 2, Fields: []string{"kms.Account.Alias"}}

@@ -279,6 +279,9 @@ var members = map[string]member{
 	"awaiting":          {"The nodes that may still honour the old state.", nil},
 
 	// enumerations
+	"Delimiter":       {"What parts the folders in a name.", nil},
+	"VaultCipher":     {"The symmetric key types of Vault.", nil},
+	"VaultKDF":        {"How Vault derives a key from a context.", nil},
 	"KeyPairSpec":     {"Key pairs that can be data keys.", nil},
 	"WrappingKeySpec": {"Keys that key material is encrypted with for its import.", nil},
 	"Materials":       {"Which materials of a key are listed.", nil},

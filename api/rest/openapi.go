@@ -80,7 +80,7 @@ func subject(rt wire.Route) string {
 	switch {
 	case rt.Operation == nil:
 		return "Node"
-	case rt.Operation.Crypto:
+	case rt.Operation.Crypto && rt.Operation.Resource != kms.ResourceSecret:
 		return "Cryptography"
 	}
 	collection, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
@@ -261,7 +261,7 @@ var pathHelp = map[string]string{
 	"id":         "An access key id.",
 	"policy":     "The ARN of a managed policy, percent-encoded.",
 	"store":      "A key store's id.",
-	"secret":     "A secret's name, MOUNT/PATH, with its slashes escaped.",
+	"secret":     "A secret's name, MOUNT/PATH, percent-encoded.",
 	"provider":   "An ARN, a trust anchor's name or an issuer's URL without \"https://\", percent-encoded.",
 }
 
@@ -290,6 +290,8 @@ var queryHelp = map[string]string{
 	"event_id":   "Only the record of this eventID.",
 	"account":    "Only records of callers or resources of this account.",
 	"read_only":  "true or false: only records of this readOnly.",
+
+	"delimiter": "A slash: a folder below the prefix is listed in place of the names in it.",
 
 	"custom_key_store_id":   "Only the key store of this id.",
 	"custom_key_store_name": "Only the key store of this name.",

@@ -10,6 +10,16 @@ import (
 
 // Names of the outside contract that do not follow the rule, or that the rule does not reach.
 var named = map[*kms.Operation][]string{
+	kms.OpGetSecret:              {"GET /v1/secrets/{secret}/value"},
+	kms.OpPutSecret:              {"POST /v1/secrets/{secret}/value"},
+	kms.OpListSecrets:            {"GET /v1/secrets"},
+	kms.OpDescribeSecret:         {"GET /v1/secrets/{secret}"},
+	kms.OpUpdateSecret:           {"PUT /v1/secrets/{secret}"},
+	kms.OpDeleteSecretVersions:   {"POST /v1/secrets/{secret}/delete-versions"},
+	kms.OpUndeleteSecretVersions: {"POST /v1/secrets/{secret}/undelete-versions"},
+	kms.OpDestroySecretVersions:  {"POST /v1/secrets/{secret}/destroy-versions"},
+	kms.OpDestroySecret:          {"DELETE /v1/secrets/{secret}"},
+
 	kms.OpCreateKey:           {"POST /v1/keys"},
 	kms.OpListKeys:            {"GET /v1/keys"},
 	kms.OpDescribeKey:         {"GET /v1/keys/{key}"},

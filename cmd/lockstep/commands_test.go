@@ -232,7 +232,7 @@ func TestClientCommands(t *testing.T) {
 	called := map[*kms.Operation]bool{kms.OpSeal: true, kms.OpSaveSnapshot: true, kms.OpStageSnapshot: true, kms.OpRestoreSnapshot: true}
 	ran := map[string]bool{"lockstep operator seal": true, "lockstep audit tail": true, "lockstep operator snapshot save": true}
 	root := newRootCommand(cli.SystemStreams())
-	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), useCommands(), identityCommands(), policyCommands(), sessionCommands()} {
+	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), useCommands(), identityCommands(), policyCommands(), sessionCommands(), secretCommands()} {
 		for name, tt := range tests {
 			t.Run(name, func(t *testing.T) { tt.run(t) })
 			called[tt.op] = true

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/iamcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keycmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/secretcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/stream"
@@ -72,6 +73,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 		c.operator(), c.doctor(), c.health(), c.account(), c.setting(), c.whoami())
 	root.AddCommand(keycmd.Commands(c.App)...)
 	root.AddCommand(cryptocmd.Commands(c.App)...)
+	root.AddCommand(secretcmd.Command(c.App))
 	root.AddCommand(iamcmd.Commands(c.App)...)
 	root.AddCommand(statuscmd.Commands(c.App)...)
 	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App))

@@ -88,6 +88,11 @@ var shapes = map[string]*Shape{
 	"SecretVersions": {Most: 250},
 	"Delimiter":      {Words: []string{"/"}},
 
+	// Keys that are moved from Vault.
+	"VaultVersion": {Least: 1, Most: 1 << 30},
+	"VaultCipher":  {Words: []string{kms.VaultAES128, kms.VaultAES256, kms.VaultChaCha, kms.VaultXChaCha}},
+	"VaultKDF":     {Words: []string{kms.VaultHKDF, kms.VaultCounterKDF}},
+
 	// AWS KMS, and the tagging API.
 	"Key":       {Least: 1, Most: 2048},
 	"KeyID":     {Least: 1, Most: 2048}, // no alias

@@ -183,6 +183,9 @@ func open(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, erro
 		plaintext, err := m.DecryptOAEP(s.a, s.ciphertext)
 		return plaintext, kms.Material{}, err
 	}
+	if s.isVaultText() {
+		return openVaultText(r, k, s)
+	}
 	header, err := material.ParseHeader(s.ciphertext)
 	if err != nil {
 		return nil, kms.Material{}, err
@@ -290,6 +293,9 @@ func checkSource(r *gate.Request, s source) error {
 		return nil
 	}
 	highest := max(check.Named("Blob").Most, maxPlaintext(r)+material.Overhead)
+	if s.isVaultText() {
+		return checkVaultText(s, highest)
+	}
 	if err := (&check.Shape{Least: 1, Most: highest}).Length("ciphertextBlob", len(s.ciphertext)); err != nil {
 		return err
 	}

@@ -148,6 +148,11 @@ func errImportToken() error {
 }
 
 func checkImport(r *gate.Request, q *kms.ImportKeyMaterialRequest) error {
+	if q.Vault != nil {
+		if err := checkMoved(r, q); err != nil {
+			return err
+		}
+	}
 	switch forever := q.ExpirationModel == kms.MaterialDoesNotExpire; {
 	case !forever && q.ValidTo == nil:
 		return kms.Errorf(kms.CodeValidation, "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES")
@@ -195,7 +200,12 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	}
 	changed := k.Key
 	changed.Materials = slices.Clone(k.Materials)
-	added, err := place(k, &changed, &m, q.ImportType)
+	added := false
+	if q.Vault != nil {
+		err = placeMoved(r, k, &changed, &m, q.Vault)
+	} else {
+		added, err = place(k, &changed, &m, q.ImportType)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -238,6 +248,9 @@ func unwrap(r *gate.Request, k *catalog.Key, q *kms.ImportKeyMaterialRequest) (s
 		return nil, err
 	}
 	defer wrapped.Wipe()
+	if q.Vault != nil && k.Spec == kms.SymmetricDefault {
+		return material.ParseVault(q.Vault.Cipher, wrapped)
+	}
 	return material.ParseImport(k.Spec, wrapped)
 }
 
@@ -257,6 +270,8 @@ func place(k *catalog.Key, changed *kms.Key, m *kms.Material, how kms.ImportType
 	at := slices.IndexFunc(changed.Materials, func(one kms.Material) bool { return one.ID == m.ID })
 	announced := k.Announced != nil && k.Announced.ID == m.ID
 	switch {
+	case k.Moved():
+		return false, kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was moved from Vault: 'lockstep migrate vault' imports its versions, and a rotation makes new material.")
 	case how == kms.ImportNewMaterial && (at >= 0 || announced && !k.Announced.Missing):
 		return false, kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key material belongs to this key already; import it again with the import type EXISTING_KEY_MATERIAL.")
 	case at >= 0:
@@ -347,6 +362,9 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	id := q.KeyMaterialID
 	if id == "" {
 		id = k.Current().ID
+	}
+	if madeHere(k, id) {
+		return nil, kms.Errorf(kms.CodeUnsupported, "The key material %s was made here by a rotation, so nobody could import it again. To stop the key's use, disable it.", id)
 	}
 	c.Answer = &kms.KeyMaterialAnswer{KeyID: k.ARN, KeyMaterialID: id}
 	changed := k.Key

@@ -35,7 +35,7 @@ func rotates(k *catalog.Key, onDemand bool) error {
 	switch {
 	case k.Spec != kms.SymmetricDefault:
 		return kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec).WithoutText()
-	case k.Origin != kms.OriginAWSKMS && !onDemand:
+	case k.ImportsRotations() && !onDemand:
 		return kms.Errorf(kms.CodeUnsupported, "%s origin is %s which is not valid for this operation.", k.ARN, k.Origin)
 	case k.Replica():
 		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
@@ -134,7 +134,7 @@ func present(m *kms.Material, now int64) bool {
 func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, related []*catalog.Key, how kms.RotationType) error {
 	now := r.LogNow()
 	m := kms.Material{Version: k.NextVersion(), ID: newMaterialID(), Created: now}
-	if k.Origin == kms.OriginExternal {
+	if k.ImportsRotations() {
 		if k.Announced == nil || !present(k.Announced, now) {
 			return kms.Errorf(kms.CodeInvalidState, "No available key material pending rotation for the key: %s.", k.ARN)
 		}
@@ -149,7 +149,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 	for _, other := range related {
 		theirs := other.Key
 		their := m
-		if k.Origin == kms.OriginExternal {
+		if k.ImportsRotations() {
 			if other.Announced == nil || !present(other.Announced, now) || other.Announced.ID != m.ID {
 				return kms.Errorf(kms.CodeInvalidState, "The key material pending rotation is not imported into %s yet.", other.ARN)
 			}
@@ -161,7 +161,7 @@ func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, r
 			return err
 		}
 	}
-	if k.Origin == kms.OriginExternal {
+	if k.ImportsRotations() {
 		return nil
 	}
 	plain, err := r.Generate(k.Spec)
@@ -221,7 +221,7 @@ func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.Rotati
 	case m.Version == k.Current().Version:
 		e.KeyMaterialState = "CURRENT"
 	}
-	if k.Origin != kms.OriginExternal {
+	if k.Origin != kms.OriginExternal || madeHere(k, m.ID) {
 		return e, nil
 	}
 	e.KeyMaterialDescription, e.ImportState = m.Description, "IMPORTED"

@@ -173,6 +173,16 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpDeleteAlias: {request: func(s *topic) any { return &kms.DeleteAliasRequest{AliasName: s.alias} }},
 	kms.OpListAliases: {request: func(s *topic) any { return &kms.ListAliasesRequest{KeyID: s.name} }},
 
+	kms.OpPutSecret:              {prepare: atNewestLevel, request: putSecret},
+	kms.OpGetSecret:              {prepare: withSecret, request: func(s *topic) any { return &kms.GetSecretRequest{Name: "kv/" + s.n} }},
+	kms.OpListSecrets:            {prepare: withSecret, request: func(s *topic) any { return &kms.ListSecretsRequest{KeyID: s.name} }},
+	kms.OpUpdateSecret:           {prepare: withSecret, request: func(s *topic) any { return &kms.UpdateSecretRequest{Name: "kv/" + s.n, MaxVersions: ptr(3)} }},
+	kms.OpDescribeSecret:         {prepare: withSecret, request: bySecret},
+	kms.OpDestroySecret:          {prepare: withSecret, request: bySecret},
+	kms.OpDeleteSecretVersions:   {prepare: withSecret, request: byVersion},
+	kms.OpUndeleteSecretVersions: {prepare: withSecret, request: byVersion},
+	kms.OpDestroySecretVersions:  {prepare: withSecret, request: byVersion},
+
 	kms.OpCreateCustomKeyStore:     {request: func(*topic) any { return createStore() }},
 	kms.OpUpdateCustomKeyStore:     {request: func(*topic) any { return updateStore() }},
 	kms.OpDeleteCustomKeyStore:     {request: func(*topic) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
@@ -371,4 +381,19 @@ func wrap(t *testing.T, w *world, who servicetest.Credentials, s *topic) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func putSecret(s *topic) any {
+	return &kms.PutSecretRequest{Name: "kv/" + s.n, KeyID: s.name, Value: []byte(`{"a":"` + message + `"}`)}
+}
+
+func bySecret(s *topic) any { return &kms.SecretRequest{Name: "kv/" + s.n} }
+
+func byVersion(s *topic) any {
+	return &kms.SecretVersionsRequest{Name: "kv/" + s.n, Versions: []int{1}}
+}
+
+func withSecret(t *testing.T, w *world, who servicetest.Credentials, s *topic) {
+	atNewestLevel(t, w, who, s)
+	w.must(t, who, kms.OpPutSecret, putSecret(s))
 }

@@ -6,11 +6,15 @@
 package cryptocmd
 
 import (
+	"bytes"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/text"
 )
 
 // commands makes the commands of this package.
@@ -77,16 +81,23 @@ func (a commands) encrypt() *cobra.Command {
 }
 
 // blob returns the ciphertext given as argument at position i, in base64, or read from file, in base64 or as it is.
+// The text that Vault's clients keep goes to the cluster whole.
 func (a commands) blob(args []string, i int, file, name string) ([]byte, error) {
 	if len(args) > i {
 		if file != "" {
 			return nil, cli.Misuse("--in and %s exclude each other", name)
+		}
+		if strings.HasPrefix(args[i], kms.VaultPrefix) {
+			return []byte(args[i]), nil
 		}
 		return cli.DecodeBase64([]byte(args[i]))
 	}
 	b, err := a.Input(file)
 	if err != nil {
 		return nil, err
+	}
+	if saved, err := text.Decode(b); err == nil && bytes.HasPrefix(saved, []byte(kms.VaultPrefix)) {
+		return bytes.TrimSpace(saved), nil
 	}
 	return cli.Base64OrBytes(b)
 }

@@ -105,7 +105,7 @@ If the material is on an offline machine, use 'lockstep key import-parameters' a
 			if err != nil {
 				return err
 			}
-			material, err := parseMaterial(raw)
+			material, err := ParseMaterial(raw)
 			if err != nil {
 				return err
 			}
@@ -118,7 +118,7 @@ If the material is on an offline machine, use 'lockstep key import-parameters' a
 			if err != nil {
 				return err
 			}
-			if o.request.EncryptedKeyMaterial, err = wrap(parameters.WrappingAlgorithm, answer.PublicKey, material); err != nil {
+			if o.request.EncryptedKeyMaterial, err = Wrap(parameters.WrappingAlgorithm, answer.PublicKey, material); err != nil {
 				return err
 			}
 			o.request.ImportToken = answer.ImportToken

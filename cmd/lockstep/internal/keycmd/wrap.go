@@ -20,12 +20,12 @@ import (
 	"github.com/lockstep-kms/lockstep/text"
 )
 
-// wrap encrypts key material for its import: with RSA-OAEP, or with a new AES key (RFC 5649) that is
+// Wrap encrypts key material for its import: with RSA-OAEP, or with a new AES key (RFC 5649) that is
 // encrypted with RSA-OAEP and stands before it. spki is the wrapping key.
 //
 //	RSAES_OAEP_*:        OAEP(material)
 //	RSA_AES_KEY_WRAP_*:  OAEP(AES key, 32 bytes) || AES-KWP(material)
-func wrap(algorithm kms.WrappingAlgorithm, spki []byte, material kms.Sensitive) ([]byte, error) {
+func Wrap(algorithm kms.WrappingAlgorithm, spki []byte, material kms.Sensitive) ([]byte, error) {
 	key, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		return nil, errors.New("the wrapping key that the node sent is not readable")
@@ -69,9 +69,9 @@ func wrap(algorithm kms.WrappingAlgorithm, spki []byte, material kms.Sensitive) 
 	return append(first, wrapped...), nil
 }
 
-// parseMaterial returns what a file of key material holds: a private key as PKCS #8, whatever stands beside it in a PEM file.
+// ParseMaterial returns what a file of key material holds: a private key as PKCS #8, whatever stands beside it in a PEM file.
 // What is known to be no key material is refused by name, and anything else is returned as it is.
-func parseMaterial(file []byte) (kms.Sensitive, error) {
+func ParseMaterial(file []byte) (kms.Sensitive, error) {
 	blocks, err := text.PEM(file)
 	if err != nil || !bytes.Contains(blocks, []byte("-----BEGIN ")) {
 		if key, ok := toPKCS8(file); ok {

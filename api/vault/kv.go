@@ -1,0 +1,202 @@
+package vault
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// kvRoutes serve KV version 2. The entry PATH of a mount is the secret MOUNT/PATH, so a mount has no state and needs no set-up.
+var kvRoutes = []route{
+	kvRoute("data/{path...}", verbs{read: readEntry, write: writeEntry, remove: deleteNewest}),
+	kvRoute("metadata/{path...}", verbs{read: readEntryMetadata, write: writeEntryMetadata, remove: destroyEntry, list: listEntries}),
+	kvRoute("delete/{path...}", verbs{write: changeVersions(kms.OpDeleteSecretVersions)}),
+	kvRoute("undelete/{path...}", verbs{write: changeVersions(kms.OpUndeleteSecretVersions)}),
+	kvRoute("destroy/{path...}", verbs{write: changeVersions(kms.OpDestroySecretVersions)}),
+	kvRoute("config", verbs{read: readKVConfig, write: writeKVConfig}),
+}
+
+// kvRoute is a route below every mount but Vault's own.
+func kvRoute(path string, all verbs) route {
+	for verb, serve := range all {
+		all[verb] = func(r *request) (*answer, error) {
+			if mount := r.vars["mount"]; reserved(mount) {
+				return nil, kms.Errorf(kms.CodeNotFound, "unsupported path: %s/ is not a KV mount", mount)
+			}
+			return serve(r)
+		}
+	}
+	return route{"{mount}/" + path, all}
+}
+
+func (r *request) secretName() string { return r.vars["mount"] + "/" + r.vars["path"] }
+
+const noExpiry = "versions do not expire, since a database may need an old one"
+
+func versionMetadata(v kms.SecretVersionEntry) object {
+	deleted := ""
+	if v.DeletedAt != nil {
+		deleted = v.DeletedAt.Format(time.RFC3339Nano)
+	}
+	return object{"created_time": v.CreatedAt, "deletion_time": deleted, "destroyed": v.Destroyed}
+}
+
+func entryMetadata(v kms.SecretVersionEntry, custom map[string]string) object {
+	m := versionMetadata(v)
+	m["version"], m["custom_metadata"] = v.Version, custom
+	return m
+}
+
+// whenMissing replaces the error of a secret or version that does not exist.
+func whenMissing(err, instead error) error {
+	if kms.CodeOf(err) == kms.CodeNotFound {
+		return instead
+	}
+	return err
+}
+
+func readEntry(r *request) (*answer, error) {
+	version := r.parseNumber("version", r.http.URL.Query().Get("version"), 0)
+	a, err := call[kms.GetSecretAnswer](r, kms.OpGetSecret, &kms.GetSecretRequest{Name: r.secretName(), Version: version})
+	if gone, ok := errors.AsType[*kms.SecretGone](err); ok {
+		return &answer{status: http.StatusNotFound, data: object{"data": nil, "metadata": entryMetadata(gone.SecretVersionEntry, nil)}}, nil
+	}
+	if class := kms.CodeOf(err).Class(); (class == kms.ClassUnavailable || class == kms.ClassThrottled) && fromMariaDB(r) {
+		panic(http.ErrAbortHandler) // hangs up
+	}
+	if err != nil {
+		return nil, whenMissing(err, errAbsent)
+	}
+	return &answer{data: object{"data": jsontext.Value(a.Value), "metadata": entryMetadata(a.Version, a.Metadata)}}, nil
+}
+
+// fromMariaDB recognizes MariaDB's plugin, which asks for entries by number and sends no User-Agent. When its connection fails it goes on
+// with the keys that it has, but it takes "try again later" for the loss of the key.
+func fromMariaDB(r *request) bool {
+	_, err := strconv.ParseUint(r.vars["path"], 10, 32)
+	return err == nil && r.http.UserAgent() == ""
+}
+
+func writeEntry(r *request) (*answer, error) {
+	q := &kms.PutSecretRequest{Name: r.secretName(), Value: kms.Sensitive(r.raw("data"))}
+	if q.Value == nil {
+		r.refuse(`no data provided: KV version 2 takes {"data":{...}}`)
+	}
+	options := parseFields(r.raw("options"))
+	if options.has("cas") {
+		q.CAS = new(options.number("cas", 0))
+	}
+	if options.malformed != nil {
+		r.refuse("options must be an object, and cas in it the number of a version")
+	}
+	a, err := call[kms.PutSecretAnswer](r, kms.OpPutSecret, q)
+	if errors.Is(err, kms.ErrCheckAndSet) {
+		return nil, kms.Errorf(kms.CodeInvalidState, "%v", kms.ErrCheckAndSet)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &answer{data: entryMetadata(a.Version, a.Metadata)}, nil
+}
+
+func deleteNewest(r *request) (*answer, error) {
+	_, err := call[kms.Empty](r, kms.OpDeleteSecretVersions, &kms.SecretVersionsRequest{Name: r.secretName()})
+	return nil, whenMissing(err, nil)
+}
+
+func destroyEntry(r *request) (*answer, error) {
+	_, err := call[kms.Empty](r, kms.OpDestroySecret, &kms.SecretRequest{Name: r.secretName()})
+	return nil, whenMissing(err, nil)
+}
+
+// changeVersions reads versions in all the ways that clients write them: [1,2], ["1","2"], "1,2" and 1.
+func changeVersions(op *kms.Operation) handler {
+	return func(r *request) (*answer, error) {
+		q := &kms.SecretVersionsRequest{Name: r.secretName()}
+		for number := range strings.SplitSeq(strings.Trim(string(r.raw("versions")), "[]"), ",") {
+			n, err := strconv.Atoi(strings.Trim(number, "\" \t\r\n"))
+			if err != nil {
+				r.refuse("versions must be a list of one or more numbers")
+				break
+			}
+			q.Versions = append(q.Versions, n)
+		}
+		_, err := call[kms.Empty](r, op, q)
+		return nil, whenMissing(err, nil)
+	}
+}
+
+func readEntryMetadata(r *request) (*answer, error) {
+	s, err := call[kms.SecretAnswer](r, kms.OpDescribeSecret, &kms.SecretRequest{Name: r.secretName()}, leased)
+	if err != nil {
+		return nil, whenMissing(err, errAbsent)
+	}
+	versions, current, oldest := object{}, 0, 0
+	for _, v := range s.Versions {
+		if current == 0 && v.Version > 1 { // Vault says 0 as long as it has the first one
+			oldest = v.Version
+		}
+		versions[strconv.Itoa(v.Version)], current = versionMetadata(v), v.Version
+	}
+	return &answer{data: object{"versions": versions, "current_version": current, "oldest_version": oldest,
+		"created_time": s.CreatedAt, "updated_time": s.UpdatedAt, "custom_metadata": s.Metadata,
+		"max_versions": s.MaxVersions, "cas_required": s.CASRequired, "delete_version_after": "0s"}}, nil
+}
+
+func writeEntryMetadata(r *request) (*answer, error) {
+	q := &kms.UpdateSecretRequest{Name: r.secretName()}
+	r.forbid(noExpiry, "delete_version_after")
+	if r.has("max_versions") {
+		q.MaxVersions = new(r.number("max_versions", 0))
+	}
+	if r.has("cas_required") {
+		q.CASRequired = new(r.flag("cas_required"))
+	}
+	if custom := r.raw("custom_metadata"); custom != nil && json.Unmarshal(custom, &q.Metadata) != nil {
+		r.refuse("custom_metadata must be an object of strings")
+	}
+	_, err := call[kms.Empty](r, kms.OpUpdateSecret, q)
+	return nil, err
+}
+
+// listEntries answers a whole folder: Vault's listings have no pages. The answer is confirmed, because clients load their keys by it
+// and would take a name that a lagging node lacks for a key that does not exist.
+func listEntries(r *request) (*answer, error) {
+	q := kms.ListSecretsRequest{Prefix: strings.TrimSuffix(r.secretName(), "/") + "/", Delimiter: "/", Limit: 1000}
+	var keys []string
+	for more := true; more; more = q.Marker != "" {
+		page, err := call[kms.ListSecretsAnswer](r, kms.OpListSecrets, &q)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range page.Names {
+			keys = append(keys, strings.TrimPrefix(name, q.Prefix))
+		}
+		q.Marker = page.NextMarker
+	}
+	if keys == nil {
+		return nil, errAbsent
+	}
+	return &answer{data: object{"keys": keys}}, nil
+}
+
+// readKVConfig answers any authenticated caller: Percona Server takes a refusal to mean KV version 1.
+func readKVConfig(r *request) (*answer, error) {
+	_, err := r.identify()
+	return &answer{data: object{"max_versions": 0, "cas_required": false, "delete_version_after": "0s"}}, err
+}
+
+// writeKVConfig accepts what holds already.
+func writeKVConfig(r *request) (*answer, error) {
+	r.forbid(noExpiry, "delete_version_after")
+	r.forbid("a mount has no settings and keeps every version; set it on an entry, at MOUNT/metadata/PATH", "max_versions", "cas_required")
+	_, err := r.identify()
+	return nil, err
+}

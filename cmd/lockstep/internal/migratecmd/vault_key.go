@@ -1,0 +1,113 @@
+package migratecmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// vaultKey is a transit key. The members are those of Vault's description of one.
+type vaultKey struct {
+	Name              string `json:"name"`
+	Type              string `json:"type"`
+	Derived           bool   `json:"derived"`
+	KDF               string `json:"kdf"`
+	Convergent        bool   `json:"convergent_encryption"`
+	ConvergentVersion int    `json:"convergent_encryption_version"`
+	Exportable        bool   `json:"exportable"`
+	AllowsBackup      bool   `json:"allow_plaintext_backup"`
+	Latest            int    `json:"latest_version"`
+	MinDecryption     int    `json:"min_decryption_version"`
+	MinAvailable      int    `json:"min_available_version"`
+	RotateSeconds     int64  `json:"auto_rotate_period"`
+	Size              int    `json:"key_size"` // of the type hmac, in bytes
+
+	Material vaultVersions `json:"-"` // nil as long as it is in Vault
+	HMAC     vaultVersions `json:"-"` // the HMAC keys beside it
+}
+
+// vaultVersions is material by version, as ImportKeyMaterial takes it.
+type vaultVersions map[int]kms.Sensitive
+
+func (k *vaultKey) wipe() {
+	for _, all := range []vaultVersions{k.Material, k.HMAC} {
+		for _, m := range all {
+			clear(m)
+		}
+	}
+}
+
+const (
+	vaultHMAC    = "hmac"
+	vaultEd25519 = "ed25519"
+
+	vaultLongestHMAC = 128 // bytes of a key that can be imported
+)
+
+// vaultSpecs has the types that can be moved.
+var vaultSpecs = map[string]kms.KeySpec{
+	kms.VaultAES128: kms.SymmetricDefault, kms.VaultAES256: kms.SymmetricDefault, kms.VaultChaCha: kms.SymmetricDefault, kms.VaultXChaCha: kms.SymmetricDefault,
+	"ecdsa-p256": kms.ECCNISTP256, "ecdsa-p384": kms.ECCNISTP384, "ecdsa-p521": kms.ECCNISTP521, vaultEd25519: kms.ECCNISTEdwards25519,
+	"rsa-2048": kms.RSA2048, "rsa-3072": kms.RSA3072, "rsa-4096": kms.RSA4096, vaultHMAC: kms.HMAC256,
+}
+
+func (k *vaultKey) symmetric() bool { return vaultSpecs[k.Type] == kms.SymmetricDefault }
+func (k *vaultKey) rsa() bool       { return strings.HasPrefix(k.Type, "rsa-") }
+
+// first returns the oldest version to move. Somebody has decided that those below min_decryption_version must not be used.
+func (k *vaultKey) first(retired bool) int {
+	if retired {
+		return max(1, k.MinAvailable)
+	}
+	return max(1, k.MinAvailable, k.MinDecryption)
+}
+
+// movable returns why what the key has made could not be used here, or nil.
+func (k *vaultKey) movable(first int) error {
+	switch {
+	case vaultSpecs[k.Type] == "":
+		return fmt.Errorf("there are no keys of the type %s here", k.Type)
+	case k.Derived && !k.symmetric():
+		return errors.New("a derived signing key is a different key for each context, which is not supported")
+	case k.Derived && k.KDF != kms.VaultHKDF && k.KDF != kms.VaultCounterKDF:
+		return fmt.Errorf("the key derivation %q is not supported", k.KDF)
+	case k.Convergent && (k.ConvergentVersion == 0 || k.ConvergentVersion == 1): // 0 is from before they were counted
+		return errors.New("ciphertexts of convergent encryption version 1 lack their nonce: decrypt them with Vault and encrypt them here")
+	case k.Type == vaultHMAC && k.Size > vaultLongestHMAC:
+		return fmt.Errorf("it has %d bytes, and HMAC keys here have at most %d", k.Size, vaultLongestHMAC)
+	case k.Latest < first:
+		return errors.New("its description names no version")
+	case k.Latest-first >= kms.MaxMovedVersions:
+		return fmt.Errorf("it has more than %d versions: rewrap its ciphertexts in Vault, and raise min_decryption_version there", kms.MaxMovedVersions)
+	}
+	return nil
+}
+
+// differences notes what does not come along, or works in another way here.
+func (k *vaultKey) differences(o *vaultOutcome, alias string, first int, usage kms.KeyUsage) {
+	if first > k.first(true) {
+		o.note("Versions below %d are retired in Vault (min_decryption_version) and stay there. A backup with --retired brings them.", first)
+	}
+	if !k.symmetric() && first < k.Latest {
+		o.note("Such a key has one version here. %s is version %d; each older version N is the key %[1]s-vN.", alias, k.Latest)
+	}
+	if k.Convergent {
+		o.note("Old ciphertexts decrypt, but new ones are not convergent: a search for equal ciphertexts will miss them.")
+	}
+	if k.RotateSeconds > 0 {
+		o.note("Vault rotates it every %g hours. That schedule is not copied, and each rotation there needs another run.", (time.Duration(k.RotateSeconds) * time.Second).Hours())
+	}
+	switch {
+	case k.Type == kms.VaultAES128:
+		o.note("It has 128 bits. A rotation here, once Vault is out of use, gives it 256.")
+	case k.Type == vaultHMAC:
+		o.note("It works with sha2-256 only.")
+	case k.rsa() && usage == kms.SignVerify:
+		o.note("It signs but does not decrypt. For ciphertexts, copy it with --rsa-decrypt %s (and a --prefix, once this name is taken).", k.Name)
+	case k.rsa():
+		o.note("It decrypts with OAEP, not PKCS #1 v1.5, and does not sign.")
+	}
+}

@@ -1,0 +1,272 @@
+package migratecmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keycmd"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// vaultMove is one run of 'migrate vault'. It keeps no record of its progress. Every run imports every version, and the cluster
+// refuses one that differs from what it has: so a second run also proves that both sides have the same key.
+type vaultMove struct {
+	vaultOptions
+	here   *client.Client
+	server *vaultServer         // nil with files
+	saved  map[string]*vaultKey // what the files have
+}
+
+// vaultTarget is a key here, and the versions that go into it.
+type vaultTarget struct {
+	alias       string
+	spec        kms.KeySpec
+	usage       kms.KeyUsage
+	first, last int
+	material    vaultVersions // nil: Vault wraps it
+}
+
+const vaultOtherName = "To copy the key under another name, use --prefix"
+
+func (m *vaultMove) run(ctx context.Context, name string) vaultOutcome {
+	o := vaultOutcome{Name: name}
+	switch err := m.move(ctx, &o); {
+	case err != nil:
+		o.Result, o.Error = "failed", cli.OneLine(err)
+	case o.Moved == 0:
+		o.Result = "already here"
+	case m.dryRun:
+		o.Result = "to be moved"
+	default:
+		o.Result = "moved"
+	}
+	return o
+}
+
+func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
+	k, err := m.describe(ctx, o.Name)
+	if err != nil {
+		return err
+	}
+	o.Type = k.Type
+	if err := k.movable(k.first(m.retired)); err != nil {
+		return err
+	}
+	if m.server != nil {
+		defer k.wipe()
+		if err := m.fetch(ctx, k); err != nil {
+			return err
+		}
+	}
+	targets, err := m.plan(k)
+	if err != nil {
+		return err
+	}
+	for _, t := range targets {
+		if err := m.fill(ctx, k, t, o); err != nil {
+			return err
+		}
+		o.Aliases = append(o.Aliases, t.alias)
+	}
+	k.differences(o, targets[0].alias, k.first(m.retired), targets[0].usage)
+	if !k.symmetric() || m.dryRun {
+		return nil
+	}
+	if m.server == nil {
+		o.note("It was not tested. Try a ciphertext of Vault's: lockstep decrypt --key %s vault:v...", targets[0].alias)
+		return nil
+	}
+	return m.test(ctx, k, targets[0].alias, o)
+}
+
+func (m *vaultMove) describe(ctx context.Context, name string) (*vaultKey, error) {
+	if m.server != nil {
+		return m.server.describe(ctx, name)
+	}
+	if k := m.saved[name]; k != nil {
+		return k, nil
+	}
+	return nil, errors.New("none of the files has this key")
+}
+
+// fetch gets the material that leaves Vault in clear. It never makes a key exportable: that cannot be undone.
+func (m *vaultMove) fetch(ctx context.Context, k *vaultKey) (err error) {
+	const forbidden = "it may not leave Vault. This allows it, for good: vault write %s/keys/%s/config exportable=true%s"
+	switch {
+	case m.by == vaultByBackup && !(k.Exportable && k.AllowsBackup):
+		return fmt.Errorf(forbidden, m.mount, k.Name, " allow_plaintext_backup=true")
+	case !k.Exportable:
+		return fmt.Errorf(forbidden, m.mount, k.Name, "")
+	case m.dryRun, m.by == vaultByWrapping:
+		return nil
+	case m.by == vaultByBackup:
+		return m.server.backup(ctx, k)
+	}
+	if k.Material, err = m.server.export(ctx, k.Name, k.Type); err == nil && m.hmac {
+		k.HMAC, err = m.server.export(ctx, k.Name, vaultHMAC)
+	}
+	return err
+}
+
+// plan returns the keys that a transit key becomes. The first has its name. Only symmetric keys have more than one version here.
+func (m *vaultMove) plan(k *vaultKey) ([]vaultTarget, error) {
+	t := vaultTarget{kms.TransitAlias(m.prefix + k.Name), vaultSpecs[k.Type], kms.SignVerify, k.first(m.retired), k.Latest, k.Material}
+	switch {
+	case k.symmetric(), k.rsa() && slices.Contains(m.rsaDecrypt, k.Name):
+		t.usage = kms.EncryptDecrypt
+	case k.Type == vaultHMAC:
+		t.usage = kms.GenerateVerifyMac
+	}
+	all := []vaultTarget{t}
+	if !k.symmetric() {
+		all = t.apart()
+	}
+	if m.hmac && k.Type != vaultHMAC {
+		all = append(all, vaultTarget{t.alias + "-hmac", kms.HMAC256, kms.GenerateVerifyMac, t.first, t.last, k.HMAC}.apart()...)
+	}
+	for _, t := range all {
+		if err := kms.ValidateAliasName(t.alias); err != nil {
+			return nil, fmt.Errorf("%w %s", err, vaultOtherName)
+		}
+		if t.material == nil && m.server != nil {
+			continue // it is still in Vault
+		}
+		for i := range t.last - t.first + 1 {
+			if len(t.material[t.first+i]) == 0 {
+				return nil, fmt.Errorf("the export or backup has no secret key of version %d for %s", t.first+i, t.alias)
+			}
+		}
+	}
+	return all, nil
+}
+
+// apart makes a key of each version. The newest keeps the name.
+func (t vaultTarget) apart() (all []vaultTarget) {
+	for n := t.last; n >= t.first; n-- {
+		one := t
+		if one.first, one.last = n, n; n < t.last {
+			one.alias = fmt.Sprintf("%s-v%d", t.alias, n)
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
+// find returns the id of a target's key, or "" if there is none yet, and how many imported versions it has.
+func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, versions int, err error) {
+	a, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
+	switch {
+	case kms.CodeOf(err) == kms.CodeNotFound:
+		return "", 0, nil
+	case err != nil:
+		return "", 0, err
+	case a.Key.Origin != kms.OriginExternal || a.Key.KeySpec != t.spec || a.Key.KeyUsage != t.usage:
+		return "", 0, fmt.Errorf("%s names another key here (%s, %s, origin %s). %s", t.alias, a.Key.KeySpec, a.Key.KeyUsage, a.Key.Origin, vaultOtherName)
+	case t.spec != kms.SymmetricDefault && a.Key.KeyState == kms.StatePendingImport:
+		return a.Key.KeyID, 0, nil
+	case t.spec != kms.SymmetricDefault:
+		return a.Key.KeyID, 1, nil
+	}
+	all, err := m.here.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: a.Key.KeyID, IncludeKeyMaterial: "ALL_KEY_MATERIAL", Limit: 1000})
+	if err != nil {
+		return "", 0, err
+	}
+	for n := t.first; n <= t.last; n++ {
+		described := vaultDescription(n)
+		if slices.ContainsFunc(all.Rotations, func(e kms.RotationEntry) bool {
+			return e.KeyMaterialDescription == described && e.ImportState == "IMPORTED"
+		}) {
+			versions++
+		}
+	}
+	return a.Key.KeyID, versions, nil
+}
+
+func vaultDescription(version int) string { return fmt.Sprintf("Vault version %d", version) }
+
+// fill makes a target's key if it is missing, and imports its versions.
+func (m *vaultMove) fill(ctx context.Context, k *vaultKey, t vaultTarget, o *vaultOutcome) error {
+	id, present, err := m.find(ctx, t)
+	if err != nil {
+		return err
+	}
+	if id == "" && !m.dryRun {
+		q := &kms.CreateKeyRequest{AliasName: t.alias, Origin: kms.OriginExternal, KeySpec: t.spec, KeyUsage: t.usage, Description: "Vault's transit key " + k.Name}
+		if k.Derived && t.spec == kms.SymmetricDefault {
+			q.Tags = map[string]string{kms.TagDerived: "true"}
+		}
+		a, err := m.here.CreateKey(ctx, q)
+		if err != nil {
+			return err
+		}
+		id = a.Key.KeyID
+	}
+	if !m.dryRun {
+		if err := m.importVersions(ctx, k, t, id, o); err != nil {
+			return err
+		}
+	}
+	o.Present += present
+	o.Moved += t.last - t.first + 1 - present
+	return nil
+}
+
+// importVersions begins with the oldest, so that another key of the same name is found out before anything is added to it.
+func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarget, id string, o *vaultOutcome) error {
+	p, err := m.here.GetParametersForImport(ctx, &kms.GetParametersForImportRequest{KeyID: id, WrappingAlgorithm: kms.WrapRSAAESSHA256, WrappingKeySpec: kms.RSA3072})
+	if err != nil {
+		return err
+	}
+	var wrapped map[int][]byte
+	if t.material == nil {
+		if wrapped, err = m.server.wrap(ctx, k.Name, p.PublicKey, o); err != nil {
+			return fmt.Errorf("%w. If this Vault has no wrapped export, use --by export", err)
+		}
+	}
+	for n := t.first; n <= t.last; n++ {
+		q := &kms.ImportKeyMaterialRequest{KeyID: id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped[n],
+			ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: vaultDescription(n), Vault: &kms.VaultImport{Version: n}}
+		if t.spec == kms.SymmetricDefault {
+			q.Vault.Cipher, q.Vault.KDF = k.Type, k.KDF
+		}
+		if t.material != nil {
+			if q.EncryptedKeyMaterial, err = keycmd.Wrap(kms.WrapRSAAESSHA256, p.PublicKey, t.material[n]); err != nil {
+				return err
+			}
+		}
+		if _, err := m.here.ImportKeyMaterial(ctx, q); kms.CodeOf(err) == kms.CodeIncorrectKeyMaterial {
+			return fmt.Errorf("version %d into %s: %w %s", n, t.alias, err, vaultOtherName)
+		} else if err != nil {
+			return fmt.Errorf("version %d into %s: %w", n, t.alias, err)
+		}
+	}
+	return nil
+}
+
+// test has Vault encrypt a text and decrypts it here. Who moves keys need not have the right to use them, so a refusal is only noted.
+func (m *vaultMove) test(ctx context.Context, k *vaultKey, alias string, o *vaultOutcome) error {
+	text := []byte("lockstep migrate vault")
+	q := &kms.DecryptRequest{KeyID: alias}
+	if k.Derived {
+		q.EncryptionContext = map[string]string{kms.VaultContext: base64.StdEncoding.EncodeToString(text)}
+	}
+	ciphertext, err := m.server.encrypt(ctx, k.Name, text, q.EncryptionContext[kms.VaultContext])
+	var a *kms.DecryptAnswer
+	if err == nil {
+		q.CiphertextBlob = []byte(ciphertext)
+		a, err = m.here.Decrypt(ctx, q)
+	}
+	if kms.CodeOf(err) == kms.CodeInvalidCiphertext || err == nil && !bytes.Equal(a.Plaintext, text) {
+		return errors.New("a fresh ciphertext of Vault's does not decrypt here. If Vault has just rotated the key, run this again")
+	}
+	if o.Tested = err == nil; !o.Tested {
+		o.note("It was not tested with a ciphertext of Vault's: %s", cli.OneLine(err))
+	}
+	return nil
+}
