@@ -84,7 +84,7 @@ var imports = map[string][]string{
 	"api/awsquery": {"kms", "kms/check", "kms/gate", "auth", "auth/sigv4", "api/door", "api/aws"},
 	"api/awskms":   {"kms", "kms/check", "kms/gate", "auth", "api/door", "api/aws"},
 	"api/xks":      {"kms", "kms/gate", "kms/crypto", "auth/sigv4", "api/door", "api/aws"},
-	"api/vault":    {"kms", "kms/gate", "kms/crypto", "kms/keys", "kms/identities", "auth", "api/wire", "api/door"},
+	"api/vault":    {"kms", "kms/gate", "kms/check", "kms/crypto", "kms/keys", "kms/identities", "auth", "api/wire", "api/door"},
 	"api/sys":      {"kms", "api/wire", "api/door"},
 	"api/client":   {"kms", "api/wire"},
 

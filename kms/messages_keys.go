@@ -85,6 +85,9 @@ type (
 		// Who would miss the key if it were deleted. DescribeKey and ScheduleKeyDeletion answer this.
 		LastUse       *UseEntry  `json:"last_use,omitempty"`
 		RecentCallers []UseEntry `json:"recent_callers,omitempty"` // latest first
+
+		MinDecryptionVersion int `json:"min_decryption_version,omitzero"` // older versions of the material are disabled; set through Vault's API
+		MinEncryptionVersion int `json:"min_encryption_version,omitzero"` // Vault's clients cannot choose older versions to encrypt
 	}
 
 	// KeyAnswer is the answer of what creates, reads or changes one key.

@@ -16,3 +16,8 @@ const (
 	TagDerived         = "vault:derived"          // every use needs a context
 	TagDeletionAllowed = "vault:deletion_allowed" // DELETE may schedule the key's deletion
 )
+
+// Derived reports whether Vault's door demands a context with every use of the key.
+func (k *Key) Derived() bool {
+	return k.Tags[TagDerived] == "true" || k.Moved() && k.Materials[0].Vault.KDF != ""
+}

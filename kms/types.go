@@ -111,6 +111,9 @@ type Key struct {
 	MultiRegion   *MultiRegion `cbor:"17,keyasint,omitempty"`
 	Announced     *Material    `cbor:"18,keyasint,omitempty"` // imported, to become current with the next rotation on demand
 	Destroying    bool         `cbor:"19,keyasint,omitempty"` // parts of it may be destroyed: nothing brings it back
+
+	MinDecryption int `cbor:"24,keyasint,omitempty"` // older versions are disabled, at every door
+	MinEncryption int `cbor:"25,keyasint,omitempty"` // older versions cannot be chosen to encrypt
 }
 
 // Manager says who manages the key.

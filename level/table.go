@@ -13,6 +13,7 @@ var Table = []*Feature{
 	Restores,
 	Retirement,
 	AccountAliases,
+	MinVersions,
 	AutoUnseal,
 	Secrets,
 	MovedKeys,
@@ -50,6 +51,9 @@ var (
 
 	// AccountAliases are stored with the account.
 	AccountAliases = &Feature{Name: "Aliases of accounts", Level: 2, Fields: []string{"kms.Account.Alias"}}
+
+	// MinVersions disable old versions of a key, which release 1 would go on using.
+	MinVersions = &Feature{Name: "Minimum versions of keys", Level: 2, Fields: []string{"kms.Key.MinDecryption", "kms.Key.MinEncryption"}}
 
 	// AutoUnseal has keys of providers in the seal configuration, which release 1 refuses then.
 	AutoUnseal = &Feature{Name: "Nodes that unseal by themselves", Level: 2, Calls: []string{"seal.held", "seal.peer.look", "seal.peer.apply", "seal.peer.prove"},

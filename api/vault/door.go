@@ -55,7 +55,7 @@ type Door struct {
 // New returns the door.
 func New(c Config) *Door {
 	return &Door{service: c.Service, node: c.Node, edge: c.Door, maxPlaintext: c.MaxPlaintext,
-		routes: slices.Concat(systemRoutes, tokenRoutes, kvRoutes)}
+		routes: slices.Concat(systemRoutes, tokenRoutes, transitRoutes, kvRoutes)}
 }
 
 // Handler returns the handler of the door's listener.

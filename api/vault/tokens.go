@@ -19,7 +19,7 @@ var tokenRoutes = []route{
 	// Clients revoke their token when they stop. Deleting the access key would lock them out for good, and answering 204 would tell
 	// somebody whose token has leaked that it is dead.
 	{"auth/token/revoke-self", verbs{write: unsupported("the token was not revoked: it ends with its access key " +
-		"('lockstep access-key disable'), or with its role's sessions ('lockstep role revoke-sessions')")}},
+		"('lockstep access-key deactivate'), or with its role's sessions ('lockstep role revoke-sessions')")}},
 }
 
 // defaultLease is the lease of a fixed token. The token outlives it, but clients log in again without pause if the lease is 0.

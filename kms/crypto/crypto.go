@@ -38,6 +38,7 @@ func Bind(t *gate.Table) {
 	dataKeyUses(t.Uses)
 	signUses(t.Uses)
 	xksUses(t.Uses)
+	transitUses(t.Uses)
 }
 
 func cryptoUses(all map[*kms.Operation]*gate.Use) {
@@ -125,6 +126,9 @@ func current(r *gate.Request, k *catalog.Key) (*material.Key, error) {
 func openedMaterial(r *gate.Request, k *catalog.Key, version uint32) (*material.Key, error) {
 	if _, ok := k.MaterialVersion(version); !ok {
 		return nil, invalidCiphertext()
+	}
+	if int(version) < k.MinDecryption {
+		return nil, kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): the key's min_decryption_version is %d.", k.MinDecryption)
 	}
 	return r.View.Material(k, version)
 }

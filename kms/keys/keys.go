@@ -36,6 +36,7 @@ func Bind(t *gate.Table) {
 	importUses(t.Uses)
 	regionUses(t.Uses)
 	storeUses(t.Uses)
+	transitUses(t.Uses)
 	t.Answers[questionUsage] = gate.Answering(answerUsage)
 }
 
@@ -130,6 +131,9 @@ func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
 		Description: k.Description,
 		MultiRegion: k.MultiRegion != nil,
 		CreatedAt:   kms.Time(k.Created),
+
+		MinDecryptionVersion: k.MinDecryption,
+		MinEncryptionVersion: k.MinEncryption,
 	}
 	if spec, known := k.Spec.Spec(); known {
 		switch k.Usage {

@@ -1,0 +1,149 @@
+package vault
+
+import (
+	"cmp"
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/keys"
+)
+
+// keyType is a key spec by Vault's name.
+type keyType struct {
+	name  string
+	spec  kms.KeySpec
+	curve string
+	size  int // key_size of an HMAC key
+}
+
+// keyTypes are those that the door creates. Of several with one name, the first is the default.
+var keyTypes = []keyType{
+	{name: kms.VaultAES256, spec: kms.SymmetricDefault},
+	{name: "ed25519", spec: kms.ECCNISTEdwards25519},
+	{name: "ecdsa-p256", spec: kms.ECCNISTP256, curve: "P-256"},
+	{name: "ecdsa-p384", spec: kms.ECCNISTP384, curve: "P-384"},
+	{name: "ecdsa-p521", spec: kms.ECCNISTP521, curve: "P-521"},
+	{name: "rsa-2048", spec: kms.RSA2048},
+	{name: "rsa-3072", spec: kms.RSA3072},
+	{name: "rsa-4096", spec: kms.RSA4096},
+	{name: "hmac", spec: kms.HMAC256, size: 32},
+	{name: "hmac", spec: kms.HMAC224, size: 28},
+	{name: "hmac", spec: kms.HMAC384, size: 48},
+	{name: "hmac", spec: kms.HMAC512, size: 64},
+}
+
+// typeOf also has a name for the specs that Vault lacks, since other doors make keys of them.
+func typeOf(spec kms.KeySpec) keyType {
+	if i := slices.IndexFunc(keyTypes, func(t keyType) bool { return t.spec == spec }); i >= 0 {
+		return keyTypes[i]
+	}
+	return keyType{name: strings.ToLower(strings.ReplaceAll(string(spec), "_", "-")), spec: spec}
+}
+
+// key looks up the key in the path.
+func (r *request) key() (*keys.TransitKey, error) {
+	return call[keys.TransitKey](r, kms.OpDescribeKey, &keys.TransitDescribeRequest{KeyID: r.alias()})
+}
+
+func readKey(r *request) (*answer, error) {
+	k, err := r.key()
+	if kms.CodeOf(err) == kms.CodeNotFound {
+		return nil, errAbsent
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.describe(k)
+}
+
+// changed answers a change with the key's description. Failing to read that must not look as if the change had failed.
+func (r *request) changed() *answer {
+	a, err := readKey(r)
+	if err != nil {
+		return &answer{warnings: []string{"the change was made, but the key could not be read: " + kms.AsError(err).Message}}
+	}
+	return a
+}
+
+func (r *request) describe(k *keys.TransitKey) (*answer, error) {
+	t, versions, encrypts := typeOf(k.KeySpec), object{}, k.KeyUsage == kms.EncryptDecrypt
+	a := &answer{data: object{
+		"name": r.vars["key"], "type": t.name, "keys": versions, "latest_version": 0, "min_available_version": 0,
+		"min_decryption_version": max(1, k.MinDecryptionVersion), "min_encryption_version": k.MinEncryptionVersion,
+		"derived": k.Derived, "convergent_encryption": false, "deletion_allowed": k.DeletionAllowed,
+		"exportable": false, "allow_plaintext_backup": false, "imported_key": k.Origin == kms.OriginExternal,
+		"supports_encryption": encrypts, "supports_decryption": encrypts, "supports_signing": k.KeyUsage == kms.SignVerify,
+		"supports_derivation": k.KeySpec == kms.SymmetricDefault, "auto_rotate_period": k.RotationDays * seconds(day),
+		"key_arn": k.ARN, "key_state": k.KeyState,
+	}}
+	if t.size != 0 {
+		a.data["key_size"] = t.size
+	}
+	spec, known := k.KeySpec.Spec()
+	for _, m := range k.Materials {
+		a.data["latest_version"] = m.Version
+		if int(m.Version) < k.MinDecryptionVersion {
+			continue
+		}
+		if !known || !spec.Asymmetric {
+			versions[fmt.Sprint(m.Version)] = kms.Time(m.Created).Unix()
+			continue
+		}
+		public, err := r.publicKey(k) // such a key has one version
+		if kms.IsRefusal(err) {
+			a.warnings = append(a.warnings, "the public key is left out: "+kms.AsError(err).Message)
+		} else if err != nil {
+			return nil, err
+		}
+		versions[fmt.Sprint(m.Version)] = object{"name": cmp.Or(t.curve, t.name), "public_key": public, "creation_time": kms.Time(m.Created)}
+	}
+	return a, nil
+}
+
+// publicKey returns PEM, or for Ed25519 the bare key in base64.
+func (r *request) publicKey(k *keys.TransitKey) (string, error) {
+	a, err := call[kms.GetPublicKeyAnswer](r, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: r.alias()})
+	switch {
+	case err != nil:
+		return "", err
+	case a.KeyID != k.ARN:
+		return "", kms.Errorf(kms.CodeConflict, "the name was given to another key meanwhile; try again")
+	case a.KeySpec == kms.ECCNISTEdwards25519:
+		return base64.StdEncoding.EncodeToString(a.PublicKey[len(a.PublicKey)-ed25519.PublicKeySize:]), nil
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: a.PublicKey})), nil
+}
+
+// listKeys takes OpenBao's after and limit, too.
+func listKeys(r *request) (*answer, error) {
+	query := r.http.URL.Query()
+	after, limit := query.Get("after"), r.parseNumber("limit", query.Get("limit"), 0)
+	var names []string
+	for marker := ""; ; {
+		page, err := call[kms.ListAliasesAnswer](r, kms.OpListAliases, &kms.ListAliasesRequest{Limit: 100, Marker: marker})
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range page.Aliases {
+			if name := kms.TransitName(a.AliasName); name > after && !strings.HasPrefix(a.AliasName, kms.ManagedAliasPrefix) {
+				names = append(names, name)
+			}
+		}
+		if limit > 0 && len(names) >= limit {
+			names = names[:limit]
+			break
+		}
+		if marker = page.NextMarker; marker == "" {
+			break
+		}
+	}
+	if names == nil {
+		return nil, errAbsent
+	}
+	return &answer{data: object{"keys": names}}, nil
+}

@@ -1,0 +1,203 @@
+package vault
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/kms/keys"
+)
+
+// newKey asks for a key and its alias in one change. A key has one usage, so an RSA key that is made here signs.
+func newKey(alias string, spec kms.KeySpec, derived bool) *kms.CreateKeyRequest {
+	q := &kms.CreateKeyRequest{AliasName: alias, KeySpec: spec, KeyUsage: kms.SignVerify}
+	if s, _ := spec.Spec(); !s.Serves(kms.SignVerify) {
+		q.KeyUsage = s.Usages[0]
+	}
+	if derived {
+		q.Tags = map[string]string{kms.TagDerived: "true"}
+	}
+	return q
+}
+
+// settings are what a request wants changed of a key; nil leaves one as it is.
+type settings struct {
+	minDecryption, minEncryption, rotationDays *int
+	deletionAllowed                            *bool
+}
+
+func (f *fields) settings() (s settings) {
+	f.forbid("keys never leave the cluster", "exportable", "allow_plaintext_backup")
+	f.forbid(randomized, "convergent_encryption")
+	if f.text("min_decryption_version") != "" {
+		if s.minDecryption = new(f.number("min_decryption_version", 0)); *s.minDecryption == 1 {
+			*s.minDecryption = 0 // both mean every version
+		}
+	}
+	if f.text("min_encryption_version") != "" {
+		s.minEncryption = new(f.number("min_encryption_version", 0))
+	}
+	if f.text("deletion_allowed") != "" {
+		s.deletionAllowed = new(f.flag("deletion_allowed"))
+	}
+	if f.text("auto_rotate_period") != "" {
+		period, days := f.duration("auto_rotate_period"), check.Named("Rotation")
+		s.rotationDays = new(int(period / day))
+		if period != 0 && (period%day != 0 || *s.rotationDays < days.Least || *s.rotationDays > days.Most) {
+			f.refuse("auto_rotate_period must be 0, or whole days from %dd to %dd", days.Least, days.Most)
+		}
+	}
+	return s
+}
+
+// differs reports whether a setting is given, and is not as it is now.
+func differs[T comparable](wanted *T, now T) bool { return wanted != nil && *wanted != now }
+
+func raises(wanted *int, now int) bool { return wanted != nil && *wanted > now }
+
+const rotatesOnly = "auto_rotate_period is supported only for keys of type " + kms.VaultAES256
+
+// apply makes one change for each setting that differs, so only those need a right. done is what the request has changed so far.
+func (r *request) apply(k *keys.TransitKey, s settings, done ...string) (err error) {
+	alias := r.alias()
+	if differs(s.rotationDays, 0) && k.KeySpec != kms.SymmetricDefault {
+		r.refuse(rotatesOnly)
+	}
+	if differs(s.minDecryption, k.MinDecryptionVersion) || differs(s.minEncryption, k.MinEncryptionVersion) {
+		op := kms.OpEnableKey
+		if raises(s.minDecryption, k.MinDecryptionVersion) || raises(s.minEncryption, k.MinEncryptionVersion) {
+			op = kms.OpDisableKey
+		}
+		q := &keys.MinVersionsRequest{KeyID: alias, MinDecryptionVersion: s.minDecryption, MinEncryptionVersion: s.minEncryption}
+		if _, err = call[kms.KeyAnswer](r, op, q); err != nil {
+			return partly(err, done...)
+		}
+		done = append(done, "the minimum versions were set")
+	}
+	if differs(s.rotationDays, k.RotationDays) {
+		if *s.rotationDays == 0 {
+			_, err = call[kms.KeyRotationStatusAnswer](r, kms.OpDisableKeyRotation, &kms.KeyRequest{KeyID: alias})
+		} else {
+			_, err = call[kms.KeyRotationStatusAnswer](r, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: alias, RotationPeriodInDays: s.rotationDays})
+		}
+		if err != nil {
+			return partly(err, done...)
+		}
+		done = append(done, "auto_rotate_period was set")
+	}
+	if differs(s.deletionAllowed, k.DeletionAllowed) {
+		tags := map[string]string{kms.TagDeletionAllowed: strconv.FormatBool(*s.deletionAllowed)}
+		_, err = call[kms.Empty](r, kms.OpTagResource, &kms.TagResourceRequest{KeyID: alias, Tags: tags})
+	}
+	return partly(err, done...)
+}
+
+// partly adds to an error what was changed before it.
+func partly(err error, done ...string) error {
+	if err == nil || len(done) == 0 {
+		return err
+	}
+	e := *kms.AsError(err)
+	e.Message = strings.Join(done, ", ") + ", but the rest failed: " + e.Message
+	return &e
+}
+
+func (f *fields) keySpec() kms.KeySpec {
+	name, size := cmp.Or(f.text("type"), kms.VaultAES256), f.number("key_size", 0)
+	var names []string
+	for _, t := range keyTypes {
+		if t.name == name && (size == 0 || size == t.size) {
+			return t.spec
+		}
+		names = append(names, t.name)
+	}
+	if slices.Contains(names, name) {
+		f.refuse("key_size is for type hmac only, and must be 28, 32, 48 or 64")
+	} else {
+		f.refuse("type must be one of %s", strings.Join(slices.Compact(names), ", "))
+	}
+	return kms.SymmetricDefault
+}
+
+func createKey(r *request) (*answer, error) {
+	spec, derived, s := r.keySpec(), r.flag("derived"), r.settings()
+	r.forbid("all keys are kept in the cluster", "managed_key_name", "managed_key_id")
+	switch {
+	case spec != kms.SymmetricDefault && derived:
+		r.refuse("derived is supported only for keys of type %s", kms.VaultAES256)
+	case spec != kms.SymmetricDefault && differs(s.rotationDays, 0):
+		r.refuse(rotatesOnly)
+	case raises(s.minDecryption, 1) || raises(s.minEncryption, 1):
+		r.refuse("a minimum version of a new key cannot be above 1")
+	}
+	made, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newKey(r.alias(), spec, derived))
+	if kms.CodeOf(err) == kms.CodeAlreadyExists {
+		return r.existing(spec, derived, s)
+	}
+	if err == nil {
+		err = r.apply(&keys.TransitKey{KeyMetadata: made.Key}, s, "the key was created")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.changed(), nil
+}
+
+// existing answers the creation of a key that is there. Programs do that at every start, so it succeeds, unless they would then rely on
+// something that the key does not have.
+func (r *request) existing(spec kms.KeySpec, derived bool, s settings) (*answer, error) {
+	k, err := r.key()
+	if err != nil {
+		return nil, err
+	}
+	if r.has("type") && k.KeySpec != spec || derived && !k.Derived || differs(s.rotationDays, 0) && k.RotationDays == 0 {
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "the key exists with type=%s, derived=%t and auto_rotate_period=%dd, and was not changed",
+			typeOf(k.KeySpec).name, k.Derived, k.RotationDays)
+	}
+	a, err := r.describe(k)
+	if err == nil {
+		a.warnings = append(a.warnings, "key "+r.vars["key"]+" already existed, and was not changed")
+	}
+	return a, err
+}
+
+func configureKey(r *request) (*answer, error) {
+	s := r.settings()
+	k, err := r.key()
+	if err == nil {
+		err = r.apply(k, s)
+	}
+	if err != nil {
+		return nil, keyError(err)
+	}
+	return r.changed(), nil
+}
+
+func rotateKey(r *request) (*answer, error) {
+	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: r.alias()}); err != nil {
+		return nil, keyError(err)
+	}
+	return r.changed(), nil
+}
+
+// deleteKey schedules the key's deletion and frees its name. If the second step fails, sending the request again finishes it.
+func deleteKey(r *request) (*answer, error) {
+	k, err := r.key()
+	if err != nil {
+		return nil, keyError(err)
+	}
+	if !k.DeletionAllowed {
+		r.refuse("deletion is not allowed for this key: its config does not have deletion_allowed")
+	}
+	if k.KeyState != kms.StatePendingDeletion && k.KeyState != kms.StatePendingReplicaDeletion || !k.DeletionAllowed {
+		// By its id, since the alias may name another key by now.
+		if _, err := call[kms.KeyAnswer](r, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: k.KeyID}); err != nil {
+			return nil, err
+		}
+	}
+	_, err = call[kms.Empty](r, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: r.alias()})
+	return nil, partly(err, "the key's deletion was scheduled")
+}

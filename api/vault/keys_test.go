@@ -1,0 +1,87 @@
+package vault
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+)
+
+func TestLifeOfAKey(t *testing.T) {
+	c := newCaller(t)
+	arn := c.transit("keys/k", `"derived":"true","exportable":"false","auto_rotate_period":"2160h","min_encryption_versoin":0`).
+		is(200, `"derived":true`, `"auto_rotate_period":7776000`, "no effect: min_encryption_versoin",
+			`"latest_version":1`, `"min_available_version":0`, `"min_decryption_version":1`, `"min_encryption_version":0`).text("data.key_arn")
+	c.send("POST", "transit/keys/k", "").is(200, "already existed", arn)
+	c.transit("encrypt/k", hello).is(400, "missing 'context'")
+	text := c.transit("encrypt/k", hello+`,"context":"AA=="`).text("data.ciphertext")
+	c.send("DELETE", "transit/keys/k", "").is(400, "deletion is not allowed")
+	c.transit("keys/k/config", `"deletion_allowed":true,"auto_rotate_period":0,"min_decryption_version":1,"min_encryption_version":0`).
+		is(200, `"deletion_allowed":true`, `"auto_rotate_period":0`)
+	c.as(c.user("half", "", "DescribeKey", "ScheduleKeyDeletion")).send("DELETE", "transit/keys/k", "").is(403, "deletion was scheduled")
+	c.send("DELETE", "transit/keys/k", "").is(204)
+	c.get("transit/keys/k").is(404)
+
+	// The way back that docs/vault.md gives.
+	c.direct(kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: arn})
+	c.direct(kms.OpEnableKey, &kms.KeyRequest{KeyID: arn})
+	c.direct(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/k", TargetKeyID: arn})
+	c.transit("decrypt/k", `"ciphertext":%q,"context":"AA=="`, text).is(200, hello)
+}
+
+func TestListKeys(t *testing.T) {
+	c := newCaller(t)
+	c.direct(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/aws/s3"})
+	c.send("LIST", "transit/keys", "").is(404)
+	var names []string
+	for i := range 101 {
+		names = append(names, fmt.Sprintf("k.%03d", i))
+		c.transit("keys/"+names[i], "").is(200)
+	}
+	c.get("transit/keys/?list=true").is(200, `["`+strings.Join(names, `","`)+`"]`)
+	c.send("LIST", "transit/keys?after=k.004&limit=2", "").is(200, `["k.005","k.006"]`)
+}
+
+func TestMinimumVersionsBindEveryDoor(t *testing.T) {
+	c := newCaller(t)
+	old := c.transit("encrypt/k", hello).text("data.ciphertext")
+	c.transit("keys/k/rotate", "").is(200)
+	c.transit("keys/k/rotate", "").is(200)
+	c.transit("keys/k/config", `"min_decryption_version":2`).is(400, "level")
+	c.cluster.TakeLevel()
+	disabler, enabler := c.as(c.user("off", "", "DescribeKey", "DisableKey")), c.as(c.user("on", "", "DescribeKey", "EnableKey"))
+	enabler.transit("keys/k/config", `"min_decryption_version":2`).is(403, "kms:DisableKey")
+	disabler.transit("keys/k/config", `"min_decryption_version":4`).is(400, "latest")
+	disabler.transit("keys/k/config", `"min_decryption_version":2,"min_encryption_version":1`).is(400, "at least")
+	disabler.transit("keys/k/config", `"min_decryption_version":2`).is(200, `"min_decryption_version":2`, `"keys":{"2":`, `"key_state":"Enabled"`)
+
+	for _, text := range []string{old, strings.Replace(old, "v1", "v3", 1)} {
+		c.transit("decrypt/k", `"ciphertext":%q`, text).is(400, "disallowed by policy (too old)")
+		c.transit("rewrap/k", `"ciphertext":%q`, text).is(400, "too old")
+	}
+	c.transit("encrypt/k", hello+`,"key_version":1`).is(400, "too old")
+	if _, err := c.node.Do(c.cluster.Root, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: payload(t, old)}); kms.CodeOf(err) != kms.CodeKeyDisabled {
+		t.Errorf("another door: %v", err)
+	}
+
+	disabler.transit("keys/k/config", `"min_decryption_version":1,"min_encryption_version":3`).is(403, "kms:EnableKey")
+	disabler.transit("keys/k/config", `"min_encryption_version":3`).is(200)
+	c.transit("encrypt/k", hello+`,"key_version":2`).is(400, "min_encryption_version")
+	enabler.transit("keys/k/config", `"min_decryption_version":1`).is(200)
+	c.transit("decrypt/k", `"ciphertext":%q`, old).is(200, hello)
+}
+
+// The Go client repeats a write after every 5xx but 501.
+func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
+	c := newCaller(t)
+	c.transit("keys/k", "").is(200)
+	c.node.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeOutcomeUnknown, "Lost.") }})
+	c.transit("keys/k/rotate", "").is(501, "may or may not")
+	c.node.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
+	c.transit("keys/k/rotate", "").is(200, "the change was made")
+	c.node.Break(servicetest.Faults{})
+	c.get("transit/keys/k").is(200, `"latest_version":3`)
+}

@@ -1,0 +1,97 @@
+package keys
+
+import (
+	"cmp"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/level"
+)
+
+// Messages of Vault's door, which sees the versions of a key:
+//
+//	OpDescribeKey              *TransitDescribeRequest -> *TransitKey
+//	OpDisableKey, OpEnableKey  *MinVersionsRequest     -> *kms.KeyAnswer
+type (
+	// TransitDescribeRequest asks for a TransitKey.
+	TransitDescribeRequest struct {
+		KeyID string `is:"required,Key"`
+	}
+
+	// TransitKey is a key's metadata with its versions and transit settings.
+	TransitKey struct {
+		kms.KeyMetadata
+		Materials                []kms.Material // shared with the catalog: not to be changed
+		RotationDays             int
+		Derived, DeletionAllowed bool
+	}
+
+	// MinVersionsRequest sets the oldest versions that decrypt and encrypt; nil leaves one as it is. Raising a minimum disables
+	// versions and lowering it enables them, which needs the same right as for the whole key.
+	MinVersionsRequest struct {
+		KeyID                string `is:"required,Key"`
+		MinDecryptionVersion *int
+		MinEncryptionVersion *int
+	}
+)
+
+func transitUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpDescribeKey].Or(gate.Reading(gate.Unchecked, describeTransit))
+	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
+		all[op].Or(gate.Changing(noteMinVersions, setMinVersions, replayKey, gate.Knows(trailingDays)))
+	}
+}
+
+func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	primary, err := primaryOf(r, k)
+	if err != nil {
+		return nil, err
+	}
+	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: k.Materials,
+		RotationDays: rotation(r, &cmp.Or(primary, k).Key).RotationPeriodInDays,
+		Derived:      k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true"}, nil
+}
+
+func noteMinVersions(r *gate.Request, q *MinVersionsRequest) error {
+	if q.MinDecryptionVersion != nil {
+		r.NoteInt("minDecryptionVersion", *q.MinDecryptionVersion)
+	}
+	if q.MinEncryptionVersion != nil {
+		r.NoteInt("minEncryptionVersion", *q.MinEncryptionVersion)
+	}
+	return nil
+}
+
+func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "key.versions_limited")
+	if err != nil {
+		return nil, err
+	}
+	if err := r.View.Allow(level.MinVersions); err != nil {
+		return nil, err
+	}
+	changed := k.Key
+	changed.MinDecryption = gate.OrElse(q.MinDecryptionVersion, k.MinDecryption)
+	changed.MinEncryption = gate.OrElse(q.MinEncryptionVersion, k.MinEncryption)
+	switch latest := int(k.Current().Version); {
+	case max(changed.MinDecryption, changed.MinEncryption) > latest:
+		return nil, kms.Errorf(kms.CodeValidation, "A minimum version cannot be above the latest version, which is %d.", latest)
+	case changed.MinEncryption != 0 && changed.MinEncryption < changed.MinDecryption:
+		return nil, kms.Errorf(kms.CodeValidation, "min_encryption_version must be 0, or at least min_decryption_version.")
+	}
+	// One request can do both, and the key may have changed since the door chose the operation.
+	if changed.MinDecryption > k.MinDecryption || changed.MinEncryption > k.MinEncryption {
+		err = r.AllowKey(k, kms.OpDisableKey.Action, r.Key.Alias, nil)
+	}
+	if err == nil && (changed.MinDecryption < k.MinDecryption || changed.MinEncryption < k.MinEncryption) {
+		err = r.AllowKey(k, kms.OpEnableKey.Action, r.Key.Alias, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return finish(r, c, &changed)
+}
