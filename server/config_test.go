@@ -84,6 +84,8 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 		{"places that are none", goodConfig + "issuer_hosts: [issuer.example, 10.0.0.0/8, \"https://issuer.example\"]\n", []string{"issuer_hosts: \"https://issuer.example\" is neither"}},
 		{"no provider", goodConfig + "auto_unseal: /etc/unseal.key\n", []string{"auto_unseal: a provider is aws-kms:KEY"}},
 		{"a key beside what it opens", goodConfig + "auto_unseal: file:/var/lib/lockstep/unseal.key\n", []string{"auto_unseal: a key file in data_dir"}},
+		{"vault", goodConfig + "vault_listen: here\n", []string{"vault_listen"}},
+		{"vault in the clear", goodConfig + "dev: true\nvault_listen: \":8400\"\n", []string{"vault_listen: a development node"}},
 		{"metrics", goodConfig + "metrics_listen: here\nmetrics_token: short\nmetrics_keys: 1001\n", []string{"metrics_listen", "metrics_token", "metrics_keys"}},
 	}
 	for _, c := range cases {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/vault"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/gate"
@@ -37,6 +38,7 @@ var requests = map[string]struct {
 	"awskms": {path: "/", body: `{"KeyId":"k","Plaintext":"YQ=="}`, target: "TrentService.Encrypt", json: true},
 	"sts":    {path: "/", body: "Version=2011-06-15&Action=GetCallerIdentity"},
 	"iam":    {path: "/", body: "Version=2010-05-08&Action=ListUsers"},
+	"vault":  {path: "/v1/transit/random"},
 	"xks":    {path: "/xks/us-east-1/kms/xks/v1/health", body: `{"requestMetadata":{"awsPrincipalArn":"p","kmsOperation":"o","kmsRequestId":"r"}}`},
 }
 
@@ -56,7 +58,11 @@ func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id str
 		q.Header.Set("X-Amz-Target", r.target)
 	}
 	w := httptest.NewRecorder()
-	d.Handler(router).ServeHTTP(w, q)
+	h := d.Handler(router)
+	if name == "vault" {
+		h = vault.New(vault.Config{Service: svc, Door: d}).Handler()
+	}
+	h.ServeHTTP(w, q)
 	if w.Code < 500 {
 		t.Fatalf("%s answers %d %s", name, w.Code, w.Body)
 	}

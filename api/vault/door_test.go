@@ -227,14 +227,14 @@ func TestStrangersAreRefusedAndRecordedOnEveryRoute(t *testing.T) {
 }
 
 func FuzzRequest(f *testing.F) {
-	c := newCaller(f)
-	c.transit("keys/k", "").is(200)
 	routes := New(Config{}).routes
 	for i := range routes {
 		f.Add(uint8(i), `{"plaintext":"aGk=","input":"","bits":"128","ttl":"1d","signature":"vault:v0:AA=="}`)
 		f.Add(uint8(i), `{"batch_input":[{"ciphertext":"vault:v1:AA==","context":"AA=="},{"context":1}]}`)
 	}
 	f.Fuzz(func(t *testing.T, n uint8, body string) {
+		c := newCaller(t)
+		c.transit("keys/k", "").is(200)
 		r := c.send("PUT", filled(routes[int(n)%len(routes)]), body)
 		failed := r.Code >= 500 && !strings.Contains(r.Body.String(), "batch_results") // whose status the caller chooses
 		if failed || r.Code != 204 && !json.Valid(r.Body.Bytes()) {

@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/awsquery"
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/rest"
+	"github.com/lockstep-kms/lockstep/api/vault"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/api/xks"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -49,6 +50,7 @@ func newFront(t *testing.T) *front {
 	f.world = newWorld(t, servicetest.Options{Regions: twoRegions.Regions, Logger: logger})
 	f.door = door.New(door.Config{Logger: logger, Concurrency: 1})
 	router := f.door.Router()
+	router.Host(vaultHost).Handler(vault.New(vault.Config{Service: f.Service, Door: f.door}).Handler())
 	rest.New(rest.Config{Service: f.Service, Door: f.door}).Mount(router)
 	edge := awsedge.New(awsedge.Config{Service: f.Service, Door: f.door})
 	kmsDoor, query := awskms.New(edge), awsquery.New(edge, twoRegions.Regions)
@@ -328,6 +330,30 @@ func xksWay(op *kms.Operation) way {
 	}}
 }
 
+// vaultHost stands for the listener of Vault's door.
+const vaultHost = "vault.test"
+
+// vaultPaths are the routes that are one operation each.
+var vaultPaths = map[*kms.Operation]string{
+	kms.OpEncrypt: "transit/encrypt/a", kms.OpDecrypt: "transit/decrypt/a", kms.OpReEncrypt: "transit/rewrap/a",
+	kms.OpGenerateDataKey: "transit/datakey/plaintext/a", kms.OpGenerateDataKeyWithoutPlaintext: "transit/datakey/wrapped/a",
+	kms.OpSign: "transit/sign/a", kms.OpGenerateMac: "transit/hmac/a", kms.OpGenerateRandom: "transit/random",
+	kms.OpGetCallerIdentity: "auth/token/renew-self", kms.OpGetSessionToken: "auth/token/create",
+}
+
+func vaultWay() way {
+	token := func(_ *testing.T, q *http.Request, _ string, who servicetest.Credentials) {
+		q.Header.Set("X-Vault-Token", who.AccessKeyID+"."+who.Secret)
+	}
+	return way{door: "vault", bad: kms.CodeInvalidRequest, sign: token, make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+		body := fmt.Sprintf(`{"plaintext":"","input":"","ciphertext":"vault:v1:%v"}`, plain(reflect.ValueOf(request).Elem())["ciphertext"])
+		if malformed {
+			body = "{"
+		}
+		return newRequest("PUT", "http://"+vaultHost+"/v1/"+vaultPaths[op], body)
+	}}
+}
+
 // ways are those through every door that serves an operation.
 func ways(op *kms.Operation) (all []way) {
 	for _, rt := range wire.Routes() {
@@ -346,6 +372,9 @@ func ways(op *kms.Operation) (all []way) {
 	switch op {
 	case kms.OpEncrypt, kms.OpDecrypt, kms.OpDescribeKey, kms.OpGetCallerIdentity:
 		all = append(all, xksWay(op))
+	}
+	if vaultPaths[op] != "" {
+		all = append(all, vaultWay())
 	}
 	return all
 }

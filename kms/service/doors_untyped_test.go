@@ -13,7 +13,7 @@ func TestAWSClientsNeedNotSignContentType(t *testing.T) {
 	met := map[string]bool{}
 	for _, op := range []*kms.Operation{kms.OpListKeys, kms.OpListUsers, kms.OpGetCallerIdentity} {
 		for _, w := range ways(op) {
-			if w.door == "rest" {
+			if w.door == "rest" || w.door == "vault" {
 				continue
 			}
 			f := newFront(t)

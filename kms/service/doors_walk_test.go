@@ -174,7 +174,7 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 			}
 		}
 	}
-	least := map[string]int{"rest": 130, "awskms": 50, "iam": 80, "sts": 4, "xks": 4}
+	least := map[string]int{"rest": 130, "awskms": 50, "iam": 80, "sts": 4, "xks": 4, "vault": 9}
 	for _, name := range door.Names {
 		if doors[name] < max(least[name], 1) {
 			t.Errorf("the door %s serves %d operations", name, doors[name])
