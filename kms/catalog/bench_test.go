@@ -1,10 +1,12 @@
 package catalog
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"runtime"
 	"sync"
 	"testing"
@@ -140,6 +142,19 @@ func BenchmarkUnseal(b *testing.B) {
 		b.StopTimer()
 		c.Seal()
 		b.StartTimer()
+	}
+}
+
+// BenchmarkRestore is how long a node takes to read a snapshot of 100,000 keys, which comes before that.
+func BenchmarkRestore(b *testing.B) {
+	var snapshot bytes.Buffer
+	if err := largeOf(b, 100_000).FSM.View().WriteSnapshot(&snapshot); err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		if err := fsm.New(fsm.Options{}).Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))); err != nil {
+			b.Fatal(err)
+		}
 	}
 }
 

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -40,6 +38,7 @@ type builder struct {
 	secrets     *btree.Map[string, fsm.ID]
 	unreadable  *btree.Map[string, struct{}]
 	due         *btree.BTreeG[dueItem]
+	classes     map[keyClass]*keyClass
 	kinds       map[KeyKind]int     // how many keys there are of each
 	published   map[KeyKind]int     // a copy of kinds that views have, nil when it is no longer the same
 	grants      map[fsm.ID]*Grant   // by record
@@ -69,6 +68,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 		secrets:     btree.NewMap[string, fsm.ID](treeDegree),
 		unreadable:  btree.NewMap[string, struct{}](treeDegree),
 		due:         btree.NewBTreeGOptions(dueLess, treeOptions),
+		classes:     map[keyClass]*keyClass{},
 		kinds:       map[KeyKind]int{},
 		grants:      map[fsm.ID]*Grant{},
 		dirty:       map[string]*account{},
@@ -78,20 +78,7 @@ func newBuilder(s *session, partition string, log *slog.Logger, inherit *View) *
 // load takes every record of the state.
 func (b *builder) load(state *fsm.View) error {
 	b.session.follow(state)
-	for _, kind := range indexed {
-		if kind == fsm.KindPolicy {
-			continue
-		}
-		refs := make([]fsm.Ref, 0, state.Count(kind))
-		state.Ascend(kind, "", func(id fsm.ID, _ fsm.Record) bool {
-			refs = append(refs, fsm.Ref{Kind: kind, ID: id})
-			return true
-		})
-		if err := b.take(state, refs); err != nil {
-			return err
-		}
-	}
-	return nil
+	return b.take(state, everything(state))
 }
 
 // update takes the records that changed, as the state has them now. A policy that was read with its
@@ -114,94 +101,18 @@ func (b *builder) update(state *fsm.View, changes []fsm.Change) error {
 	})
 	policies := slices.IndexFunc(refs, func(r fsm.Ref) bool { return r.Kind == fsm.KindPolicy })
 	if policies < 0 {
-		return b.take(state, refs)
+		return b.take(state, only(state, refs))
 	}
 	b.policies = map[fsm.ID]uint64{}
 	defer func() { b.policies = nil }()
-	if err := b.take(state, refs[:policies]); err != nil {
+	if err := b.take(state, only(state, refs[:policies])); err != nil {
 		return err
 	}
-	return b.take(state, slices.DeleteFunc(refs[policies:], func(r fsm.Ref) bool {
+	return b.take(state, only(state, slices.DeleteFunc(refs[policies:], func(r fsm.Ref) bool {
 		revision, read := b.policies[r.ID]
-		now, _ := state.Get(r.Kind, r.ID)
-		return read && revision == now.Revision
-	}))
-}
-
-// found is a record as it was read.
-type found struct {
-	ref    fsm.Ref
-	record fsm.Record
-	body   any
-	policy Policy // of a key
-	err    error
-}
-
-// take reads records, on every core when they are many, and puts them into the trees in order. The
-// error is CodeSealed.
-func (b *builder) take(state *fsm.View, refs []fsm.Ref) error {
-	const chunk = 512 // bounds the memory of a load
-	for part := range slices.Chunk(refs, chunk*runtime.GOMAXPROCS(0)) {
-		all := make([]found, len(part))
-		b.read(state, part, all)
-		for i := range all {
-			f := &all[i]
-			if errors.Is(f.err, kms.Errorf(kms.CodeSealed, "")) {
-				return f.err
-			}
-			b.put(f)
-		}
-	}
-	return nil
-}
-
-func (b *builder) read(state *fsm.View, refs []fsm.Ref, into []found) {
-	const few = 16
-	workers := min(runtime.GOMAXPROCS(0), (len(refs)+few-1)/few)
-	if workers <= 1 {
-		for i, r := range refs {
-			into[i] = b.open(state, r)
-		}
-		return
-	}
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			for i := w * len(refs) / workers; i < (w+1)*len(refs)/workers; i++ {
-				into[i] = b.open(state, refs[i])
-			}
-		})
-	}
-	wg.Wait()
-}
-
-// open reads one record, and a key's policy with it.
-func (b *builder) open(state *fsm.View, ref fsm.Ref) found {
-	f := found{ref: ref}
-	var ok bool
-	if f.record, ok = state.GetAny(ref.Kind, ref.ID); !ok {
-		f.err = ErrNotFound // a tombstone that was dropped
-		return f
-	}
-	f.body, f.err = records.open(b.session.barrier, ref, f.record)
-	if k, isKey := f.body.(*kms.Key); isKey && f.err == nil && !f.record.Deleted && !k.DefaultPolicy {
-		ref := IDs{b.session.barrier}.Policy(k.Scope, k.ID)
-		f.policy.Record = ref.ID
-		if r, ok := state.Get(ref.Kind, ref.ID); ok {
-			f.policy = b.policy(ref, r)
-		}
-	}
-	return f
-}
-
-// policy returns the policy of a record, without a document when it does not open.
-func (b *builder) policy(ref fsm.Ref, r fsm.Record) Policy {
-	body, err := records.open(b.session.barrier, ref, r)
-	if err != nil {
-		b.alarm(ref, err)
-		return Policy{Record: ref.ID}
-	}
-	return Policy{Record: ref.ID, Revision: r.Revision, Document: newDocument(policy.KeyPolicy, body.(*kms.Policy).Document)}
+		now, live := state.Revision(r.Kind, r.ID)
+		return read && live && revision == now
+	})))
 }
 
 func (b *builder) alarm(ref fsm.Ref, err error) {
@@ -213,17 +124,17 @@ func (b *builder) put(f *found) {
 	switch {
 	case errors.Is(f.err, ErrNotFound), f.err != nil && f.record.Deleted:
 		b.dropRecord(f.ref)
-		b.unreadable.Delete(refKey(f.ref))
+		b.noteReadable(f.ref, true)
 		return
 	case f.err != nil:
 		b.alarm(f.ref, f.err)
 		b.dropRecord(f.ref)
 		if f.ref.Kind != fsm.KindPolicy { // counted with its key
-			b.unreadable.Set(refKey(f.ref), struct{}{})
+			b.noteReadable(f.ref, false)
 		}
 		return
 	}
-	b.unreadable.Delete(refKey(f.ref))
+	b.noteReadable(f.ref, true)
 	switch body := f.body.(type) {
 	case *kms.Account:
 		b.putAccount(f, body)
@@ -302,39 +213,44 @@ func (b *builder) putKey(f *found, body *kms.Key) {
 		b.dropKey(r, raw)
 		return
 	}
-	k := &Key{Key: *body, Raw: raw, Record: f.ref.ID, Revision: f.record.Revision, Policy: f.policy}
-	k.Scope, k.State, k.Spec, k.Usage, k.Origin = r.scope, shared(k.State), shared(k.Spec), shared(k.Usage), shared(k.Origin)
-	k.ARN = kms.ARN(b.partition, k.Scope, "key/"+k.ID)
-	k.ID = k.ARN[len(k.ARN)-len(k.ID):]
-	if k.DefaultPolicy {
-		k.Policy = Policy{Document: a.policy, key: k}
+	p := &packedKey{record: f.ref.ID, revision: f.record.Revision}
+	if !body.DefaultPolicy {
+		p.policy = new(f.policy)
+		a.share(p.policy)
+		if b.policies != nil && p.policy.Document != nil {
+			b.policies[p.policy.Record] = p.policy.Revision
+		}
 	}
-	a.share(&k.Policy)
-	if b.policies != nil && k.Policy.Document != nil {
-		b.policies[k.Policy.Record] = k.Policy.Revision
-	}
-	k.handles = b.handlesOf(r, k)
-	b.setKey(r, k)
+	b.setKey(r, raw, body, p)
 }
 
-// setKey puts an entry of a key in place of the one that is there.
-func (b *builder) setKey(r *region, k *Key) {
-	k.own()
-	b.notePolicy(k)
-	item := keyPivot(k.Raw)
-	item.key = k
+// setKey puts a key in place of the one that is there. p has its record and its policy so far.
+func (b *builder) setKey(r *region, raw [16]byte, body *kms.Key, p *packedKey) {
+	item := keyPivot(raw)
+	item.packed = p
 	if old, ok := r.keys.Set(item); ok {
-		b.setDue(old.key, false)
-		b.count(old.key, -1)
+		b.forget(old)
+		p.handles = old.packed.handles
+	} else {
+		p.handles = b.handlesOf(r.scope, raw)
 	}
-	b.setDue(k, true)
-	b.count(k, 1)
+	p.class = b.classOf(body)
+	p.pack(body, raw)
+	if at := body.Due(); at > 0 {
+		b.due.Set(dueItem{at, item})
+	}
+	b.count(p.class.KeyKind, 1)
+	b.noteReadable(fsm.Ref{Kind: fsm.KindKey, ID: p.record}, p.policy == nil || p.policy.Document != nil)
 }
 
-// count notes that there are more or fewer keys of k's kind.
-func (b *builder) count(k *Key, change int) {
-	kind := KeyKind{k.Spec, k.State}
-	if b.kinds[kind] += change; b.kinds[kind] == 0 {
+// setPolicy replaces the policy of a key that has one of its own.
+func (b *builder) setPolicy(r *region, k *Key, p Policy) {
+	b.setKey(r, k.Raw, &k.Key, &packedKey{record: k.Record, revision: k.Revision, policy: &p})
+}
+
+// count notes that there are more or fewer keys of a kind.
+func (b *builder) count(kind KeyKind, change int) {
+	if b.kinds[kind] += change; change < 0 && b.kinds[kind] == 0 {
 		delete(b.kinds, kind)
 	}
 	b.published = nil
@@ -343,32 +259,26 @@ func (b *builder) count(k *Key, change int) {
 // dropKey takes out a key that is gone, and what was opened of it.
 func (b *builder) dropKey(r *region, raw [16]byte) {
 	if old, ok := r.keys.Delete(keyPivot(raw)); ok {
-		b.setDue(old.key, false)
-		b.count(old.key, -1)
-		b.session.dropHandles(old.key.handles)
+		b.forget(old)
+		b.session.dropHandles(old.packed.handles)
 	}
 }
 
-func (b *builder) setDue(k *Key, is bool) {
-	switch at := k.Due(); {
-	case at <= 0:
-	case is:
-		b.due.Set(dueItem{at, k})
-	default:
-		b.due.Delete(dueItem{at, k})
+// forget takes a key that has left its tree out of the schedule and the counts.
+func (b *builder) forget(old keyItem) {
+	if at := old.key().Due(); at > 0 {
+		b.due.Delete(dueItem{at, old})
 	}
+	b.count(old.packed.class.KeyKind, -1)
 }
 
-// handlesOf returns the opened materials that a key has already, or a place for them.
-func (b *builder) handlesOf(r *region, k *Key) *handles {
-	if old, ok := r.keys.Get(keyPivot(k.Raw)); ok {
-		return old.key.handles
-	}
+// handlesOf returns the opened materials that a key had before everything was read anew, or a place for them.
+func (b *builder) handlesOf(s kms.Scope, raw [16]byte) *handles {
 	if b.inherit != nil {
-		if from := b.inherit.region(k.Scope); from != nil {
-			if old, ok := from.keys.Get(keyPivot(k.Raw)); ok {
-				b.kept[old.key.handles] = struct{}{}
-				return old.key.handles
+		if from := b.inherit.region(s); from != nil {
+			if old, ok := from.keys.Get(keyPivot(raw)); ok {
+				b.kept[old.packed.handles] = struct{}{}
+				return old.packed.handles
 			}
 		}
 	}
@@ -382,32 +292,13 @@ func (a *account) share(p *Policy) {
 	}
 }
 
-// notePolicy keeps count of keys that are unavailable for want of a policy, beside those whose own
-// record does not open.
-func (b *builder) notePolicy(k *Key) {
-	ref := fsm.Ref{Kind: fsm.KindKey, ID: k.Record}
-	if k.Policy.Document == nil {
+// noteReadable keeps count of the records that do not open. A key whose policy does not open is among them.
+func (b *builder) noteReadable(ref fsm.Ref, is bool) {
+	if !is {
 		b.unreadable.Set(refKey(ref), struct{}{})
 	} else if b.unreadable.Len() > 0 {
 		b.unreadable.Delete(refKey(ref))
 	}
-}
-
-// shared returns the constant of the same spelling, so that keys share it.
-func shared[T ~string](s T) T {
-	switch s {
-	case T(kms.StateEnabled):
-		return T(kms.StateEnabled)
-	case T(kms.StateDisabled):
-		return T(kms.StateDisabled)
-	case T(kms.SymmetricDefault):
-		return T(kms.SymmetricDefault)
-	case T(kms.EncryptDecrypt):
-		return T(kms.EncryptDecrypt)
-	case T(kms.OriginAWSKMS):
-		return T(kms.OriginAWSKMS)
-	}
-	return s
 }
 
 // putPolicy changes the policy of a key that is there; one that is not reads it when it comes.
@@ -419,16 +310,15 @@ func (b *builder) putPolicy(f *found, body *kms.Policy) {
 		return
 	}
 	old, ok := r.keys.Get(keyPivot(raw))
-	if !ok || old.key.DefaultPolicy {
+	if !ok || old.packed.policy == nil {
 		return
 	}
-	k := *old.key
-	k.Policy = Policy{Record: f.ref.ID}
+	p := Policy{Record: f.ref.ID}
 	if !f.record.Deleted {
-		k.Policy.Revision, k.Policy.Document = f.record.Revision, newDocument(policy.KeyPolicy, body.Document)
-		a.share(&k.Policy)
+		p.Revision, p.Document = f.record.Revision, newDocument(policy.KeyPolicy, body.Document)
+		a.share(&p)
 	}
-	b.setKey(r, &k)
+	b.setPolicy(r, old.key(), p)
 }
 
 // putGrant puts a grant in place of the one that its record was before.
@@ -444,9 +334,6 @@ func (b *builder) putGrant(f *found, body *kms.Grant) {
 	}
 	g := &Grant{Grant: *body, KeyRaw: raw, Record: f.ref.ID, Revision: f.record.Revision}
 	g.Scope = r.scope
-	if item, ok := r.keys.Get(keyPivot(raw)); ok && item.key.ID == g.KeyID {
-		g.KeyID = item.key.ID
-	}
 	r.grants.set(g)
 	b.grants[g.Record] = g
 }
@@ -474,7 +361,7 @@ func (b *builder) putAlias(f *found, body *kms.Alias) {
 	target, err := kms.KeyIDBytes(body.KeyID)
 	if err != nil {
 		b.alarm(f.ref, err)
-		b.unreadable.Set(refKey(f.ref), struct{}{})
+		b.noteReadable(f.ref, false)
 		return
 	}
 	body.Scope = r.scope

@@ -13,6 +13,10 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
+// maxBehind is how many changes may wait for the catalog before it reads everything anew. That takes seconds with a million keys, so it has to
+// be more than come meanwhile, as they do when a node that has just started applies its log.
+const maxBehind = 1 << 20
+
 // Catalog opens the records of a state machine while the node is unsealed. It is safe for concurrent
 // use.
 type Catalog struct {
@@ -50,7 +54,7 @@ func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
 		b.Wipe()
 		return nil
 	}
-	s, feed := newSession(b, c.partition, c.log), c.fsm.Subscribe(0)
+	s, feed := newSession(b, c.partition, c.log), c.fsm.Subscribe(maxBehind)
 	batch, err := feed.Next(ctx)
 	builder := newBuilder(s, c.partition, c.log, nil)
 	if err == nil {

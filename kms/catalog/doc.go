@@ -2,7 +2,8 @@
 // of its state machine, decrypted, ordered and indexed, as a sequence of immutable Views.
 //
 // Keys are ordered by id, and those that the scheduler has to look at by time; aliases by name and by key; grants by key, by key and
-// grantee, and by who may retire them. Usage records are opened when asked for. What this node itself notes of a key's use is in memory and
+// grantee, and by who may retire them. Idle keys are kept packed, and usage records are opened when asked for.
+// What this node itself notes of a key's use is in memory and
 // not in a View, until it is written to those records.
 //
 // It promises that a View has exactly what the records had at its index. Publishing a change costs O(changes x log n), and a look-up of a

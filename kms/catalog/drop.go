@@ -63,19 +63,17 @@ func (a *account) dropRecord(b *builder, ref fsm.Ref) bool {
 func (r *region) dropRecord(b *builder, ref fsm.Ref) bool {
 	switch ref.Kind {
 	case fsm.KindKey:
-		k := r.findKey(func(k *Key) bool { return k.Record == ref.ID })
+		k := r.findKey(func(p *packedKey) bool { return p.record == ref.ID })
 		if k != nil {
 			b.dropKey(r, k.Raw)
 		}
 		return k != nil
 	case fsm.KindPolicy:
-		k := r.findKey(func(k *Key) bool { return k.Policy.Record == ref.ID })
+		k := r.findKey(func(p *packedKey) bool { return p.policy != nil && p.policy.Record == ref.ID })
 		if k == nil {
 			return false
 		}
-		without := *k
-		without.Policy = Policy{Record: ref.ID}
-		b.setKey(r, &without)
+		b.setPolicy(r, k, Policy{Record: ref.ID})
 		return true
 	case fsm.KindAlias:
 		var alias *Alias
@@ -94,10 +92,10 @@ func (r *region) dropRecord(b *builder, ref fsm.Ref) bool {
 	return false
 }
 
-func (r *region) findKey(is func(*Key) bool) (found *Key) {
+func (r *region) findKey(is func(*packedKey) bool) (found *Key) {
 	r.keys.Scan(func(item keyItem) bool {
-		if is(item.key) {
-			found = item.key
+		if is(item.packed) {
+			found = item.key()
 		}
 		return found == nil
 	})

@@ -1,10 +1,8 @@
 package catalog
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
-	"slices"
 	"sync/atomic"
 
 	"github.com/tidwall/btree"
@@ -26,18 +24,7 @@ type Key struct {
 	Revision uint64
 	Policy   Policy
 
-	handles *handles        // shared by all entries of this key
-	first   [1]kms.Material // where Materials lie of a key that has one: most have
-}
-
-// own moves what the decoder made into as few places as there can be.
-func (k *Key) own() {
-	if len(k.Materials) == 1 {
-		k.first[0] = k.Materials[0]
-		k.Materials = k.first[:]
-	} else {
-		k.Materials = slices.Clip(k.Materials)
-	}
+	handles *handles // shared by all entries of this key
 }
 
 // Guard guards that the key is as it was read.
@@ -125,7 +112,13 @@ const treeDegree = 16
 // keyItem is a key in its tree. Raw ids order as the lower-case UUIDs do.
 type keyItem struct {
 	hi, lo uint64
-	key    *Key
+	packed *packedKey
+}
+
+func (i keyItem) raw() (raw [16]byte) {
+	binary.BigEndian.PutUint64(raw[:8], i.hi)
+	binary.BigEndian.PutUint64(raw[8:], i.lo)
+	return raw
 }
 
 func keyPivot(raw [16]byte) keyItem {
@@ -136,7 +129,7 @@ func keyLess(a, b keyItem) bool { return a.hi < b.hi || a.hi == b.hi && a.lo < b
 
 // targetItem is an alias in the tree that is ordered by the key it names.
 type targetItem struct {
-	keyItem // of the target; its key is nil
+	keyItem // of the target; packed is nil
 	name    string
 	alias   *Alias
 }
@@ -154,23 +147,22 @@ func targetLess(a, b targetItem) bool {
 
 // dueItem is a key that the scheduler has to look at.
 type dueItem struct {
-	at  int64
-	key *Key // of a pivot nil: before every key of that time
+	at int64
+	keyItem
 }
 
 func dueLess(a, b dueItem) bool {
-	if a.at != b.at || a.key == nil || b.key == nil {
-		return a.at < b.at || a.at == b.at && a.key == nil && b.key != nil
+	if a.at != b.at {
+		return a.at < b.at
 	}
-	x, y := a.key, b.key
-	return cmp.Or(cmp.Compare(x.Scope.Account, y.Scope.Account), cmp.Compare(x.Scope.Region, y.Scope.Region),
-		bytes.Compare(x.Raw[:], y.Raw[:])) < 0
+	x, y := a.packed.class.scope, b.packed.class.scope
+	return cmp.Or(cmp.Compare(x.Account, y.Account), cmp.Compare(x.Region, y.Region), cmp.Compare(a.hi, b.hi), cmp.Compare(a.lo, b.lo)) < 0
 }
 
 // grantItem is a grant in a tree that is ordered by a principal, the key and the grant's id.
 type grantItem struct {
 	principal string // "" in the tree of all grants
-	keyItem          // its key is nil
+	keyItem          // packed is nil
 	id        string
 	grant     *Grant
 }

@@ -94,7 +94,7 @@ func (v *View) Due(before int64, limit int) []*Key {
 		if item.at > before || len(page) >= limit {
 			return false
 		}
-		page = append(page, item.key)
+		page = append(page, item.key())
 		return true
 	})
 	return page

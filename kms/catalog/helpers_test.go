@@ -212,7 +212,7 @@ func dump(v *View) string {
 				continue
 			}
 			r.keys.Scan(func(item keyItem) bool {
-				k := *item.key
+				k := *item.key()
 				if k.DefaultPolicy != (k.Policy.key != nil) || k.Policy.Document == nil && k.DefaultPolicy {
 					fmt.Fprintf(&b, "the default policy of %s is not as its key says\n", k.ID)
 				}

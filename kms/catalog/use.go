@@ -186,8 +186,8 @@ func (v *View) DrainUse(limit int) []*Key {
 		use.dirty = false
 		use.mu.Unlock()
 		if r := v.region(k.Scope); r != nil {
-			if item, ok := r.keys.Get(keyPivot(k.Raw)); ok && item.key.handles == k.handles {
-				now = append(now, item.key)
+			if item, ok := r.keys.Get(keyPivot(k.Raw)); ok && item.packed.handles == k.handles {
+				now = append(now, item.key())
 			}
 		}
 	}

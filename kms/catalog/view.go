@@ -129,11 +129,12 @@ func (v *View) Key(s kms.Scope, raw [16]byte) (*Key, error) {
 	}
 	if r := v.region(s); r != nil {
 		if item, ok := r.keys.Get(keyPivot(raw)); ok {
-			if item.key.Policy.Document == nil {
+			k := item.keyInUse()
+			if k.Policy.Document == nil {
 				return nil, errUnavailable()
 			}
-			recent.Store(item.key)
-			return item.key, nil
+			recent.Store(k)
+			return k, nil
 		}
 	}
 	return nil, v.missing(
@@ -181,7 +182,7 @@ func (v *View) Keys(s kms.Scope, after [16]byte, limit int) []*Key {
 	pivot := keyPivot(after)
 	r.keys.Ascend(pivot, func(item keyItem) bool {
 		if keyLess(pivot, item) {
-			page = append(page, item.key)
+			page = append(page, item.key())
 		}
 		return len(page) < limit
 	})
