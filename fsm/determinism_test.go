@@ -18,7 +18,7 @@ import (
 // machine or chance; what is not here is an error, so nothing that does can come in unseen.
 var imported = []string{
 	"bytes", "cmp", "container/heap", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors",
-	"fmt", "io", "log/slog", "math", "math/bits", "slices", "strconv", "sync", "sync/atomic",
+	"fmt", "io", "log/slog", "math", "math/bits", "slices", "strconv", "strings", "sync", "sync/atomic",
 	"github.com/hashicorp/raft", "github.com/tidwall/btree", "github.com/lockstep-kms/lockstep/storage",
 }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"encoding/binary"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/storage"
 )
@@ -50,13 +51,16 @@ func newEntry(revision uint64, term uint32, deleted bool, stamp int64, body []by
 	if deleted {
 		flags |= entryDeleted
 	}
-	head := make([]byte, entryHead, entryHead+MaxScopes*len(ScopeID{}))
-	binary.BigEndian.PutUint32(head, term)
-	head[4] = flags
+	head := [entryHead]byte{4: flags}
+	binary.BigEndian.PutUint32(head[:], term)
+	var data strings.Builder
+	data.Grow(entryHead + len(scopes)*len(ScopeID{}) + len(body))
+	data.Write(head[:])
 	for i := range scopes {
-		head = append(head, scopes[i][:]...)
+		data.Write(scopes[i][:])
 	}
-	return &entry{revision: revision, stamp: stamp, data: string(head) + string(body)}
+	data.Write(body)
+	return &entry{revision: revision, stamp: stamp, data: data.String()}
 }
 
 func (e *entry) term() uint32 {

@@ -43,10 +43,12 @@ func checkStart(tail span, s *SnapshotStore) error {
 	}
 	var from uint64 // index of the newest intact snapshot
 	var damaged error
+	s.checked.Store(nil)
 	for _, meta := range metas {
 		_, r, err := s.Open(meta.ID)
 		if err == nil {
 			r.Close()
+			s.checked.Store(&meta.ID)
 			from = meta.Index
 			break
 		}

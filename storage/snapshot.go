@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/platform"
@@ -50,6 +51,8 @@ type SnapshotStore struct {
 	logger   *slog.Logger
 	lowWater uint64
 	free     func(path string) (uint64, error)
+
+	checked atomic.Pointer[string] // the snapshot that CheckStart has verified, until the next Open, with which Raft starts
 }
 
 // OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir), which keeps the retain
@@ -154,7 +157,10 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	state, err := verifySnapshot(f, meta.Size)
+	state := io.LimitReader(f, meta.Size)
+	if checked := s.checked.Swap(nil); checked == nil || *checked != id {
+		state, err = verifySnapshot(f, meta.Size)
+	}
 	if err != nil {
 		f.Close()
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)

@@ -234,6 +234,26 @@ func TestCheckStart(t *testing.T) {
 
 // FuzzSnapshotFile checks that reading a snapshot file never panics and accepts no file but one
 // that Create and Close could have written.
+// A start reads the snapshot once to verify it. What happens to the file later is found before it is sent to anybody.
+func TestSnapshotIsVerifiedAgainAfterTheStart(t *testing.T) {
+	dir := t.TempDir()
+	s := openSnapshots(t, dir)
+	id := takeSnapshot(t, s, 10, "state")
+	must(t, CheckStart(openLog(t, dir, LogOptions{}), s))
+	_, r, err := s.Open(id)
+	must(t, err)
+	defer r.Close()
+	if state, err := io.ReadAll(r); err != nil || string(state) != "state" {
+		t.Fatalf("%q, %v", state, err)
+	}
+	info, err := os.Stat(s.path(id))
+	must(t, err)
+	flip(t, s.path(id), int(info.Size())-snapshotFooter-1)
+	if _, _, err := s.Open(id); err == nil {
+		t.Error("a damaged snapshot was opened")
+	}
+}
+
 func FuzzSnapshotFile(f *testing.F) {
 	dir := f.TempDir()
 	s := openSnapshots(f, dir)
