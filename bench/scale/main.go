@@ -1,15 +1,15 @@
 // Command scale measures what keys that nobody uses cost a node: memory, and time until a node that
 // was killed serves again.
 //
-// For every number of keys it starts a new cluster of 'lockstep dev', lets it settle and reads a
-// follower's memory; makes the keys; waits until the memory of applied transactions, which lasts two
-// minutes, is over and the runtime has collected garbage and returned pages; and reads again. Two
-// readings are told: resident anonymous memory, which holds what the garbage collector keeps for
-// itself, and the live heap, which the runtime of the nodes prints (GODEBUG=gctrace=1). Then it kills
-// the follower and starts it again, several times.
+// For every number of keys it starts a new cluster of 'lockstep dev' and makes the keys. At once it kills a follower and starts it again, several
+// times: that is the worst moment, since the snapshot also has the transactions of the last two minutes. With -settle 0 it ends there.
+//
+// Otherwise it waits until those are forgotten and the runtime has collected garbage and returned pages, and reads the memory of the other
+// follower: resident anonymous memory, which holds what the garbage collector keeps for itself, and the live heap, which the runtime of the
+// nodes prints (GODEBUG=gctrace=1).
 //
 //	go run ./bench/scale
-//	go run ./bench/scale -keys 10000 -settle 3m
+//	go run ./bench/scale -keys 1000000 -settle 0 -restarts 3
 package main
 
 import (
@@ -35,7 +35,7 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.keys, "keys", "10000,100000", "numbers of keys, comma-separated")
-	flag.DurationVar(&o.settle, "settle", 140*time.Second, "how long a node is left alone before its memory is read; the runtime collects garbage every 2 minutes")
+	flag.DurationVar(&o.settle, "settle", 140*time.Second, "how long a node is left alone before its memory is read; the runtime collects garbage every 2 minutes. 0: memory is not measured")
 	flag.IntVar(&o.restarts, "restarts", 5, "restarts measured for every number of keys")
 	flag.IntVar(&o.basePort, "base-port", 28600, "API port of the cluster's first node")
 	flag.Parse()
@@ -73,8 +73,8 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	if err != nil {
 		return err
 	}
-	n := subject{c, (leader + 1) % len(c.Nodes), data}
-	before, err := n.settled(ctx, o.settle)
+	n, restarted := subject{c, (leader + 1) % len(c.Nodes), data}, subject{c, (leader + 2) % len(c.Nodes), data}
+	before, err := n.memory()
 	if err != nil {
 		return err
 	}
@@ -82,19 +82,29 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	if err := c.CreateKeys(ctx, c.Nodes[n.at], keys); err != nil {
 		return err
 	}
-	fmt.Printf("\n%d keys, created in %.1f s\n", keys, time.Since(start).Seconds())
-	if err := n.forget(ctx, keys); err != nil {
+	created := time.Now()
+	fmt.Printf("\n%d keys, created in %.1f s\n", keys, created.Sub(start).Seconds())
+	row := func(what string, before, after int64) {
+		fmt.Printf("  %-21s %7.1f MiB: %6d bytes a key\n", what, mib(after), (after-before)/int64(keys))
+	}
+	row("log file", 0, n.largest("*.db"))
+	row("snapshot", 0, n.largest("snapshots/*.snap"))
+	if err := restarted.restarts(ctx, o.restarts); err != nil || o.settle == 0 {
 		return err
 	}
-	after, err := n.settled(ctx, o.settle)
+	if err := n.forget(ctx, keys, created); err != nil {
+		return err
+	}
+	if err := pause(ctx, o.settle); err != nil {
+		return err
+	}
+	after, err := n.memory()
 	if err != nil {
 		return err
 	}
-	each := func(before, after int64) int64 { return (after - before) / int64(keys) }
-	fmt.Printf("  resident, anonymous   %7.1f MiB before, %7.1f MiB after: %6d bytes a key\n", mib(before.Anonymous), mib(after.Anonymous), each(before.Anonymous, after.Anonymous))
-	fmt.Printf("  live heap             %7.1f MiB before, %7.1f MiB after: %6d bytes a key\n", mib(before.heap), mib(after.heap), each(before.heap, after.heap))
-	fmt.Printf("  log file              %7.1f MiB before, %7.1f MiB after: %6d bytes a key\n", mib(before.log), mib(after.log), each(before.log, after.log))
-	return n.restarts(ctx, o.restarts)
+	row("resident, anonymous", before.Anonymous, after.Anonymous)
+	row("live heap", before.heap, after.heap)
+	return nil
 }
 
 func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }

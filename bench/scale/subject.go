@@ -25,11 +25,10 @@ type subject struct {
 	data    string // of the whole cluster
 }
 
-// reading is a node's memory and disk, in bytes.
+// reading is a node's memory, in bytes.
 type reading struct {
 	lab.Memory
 	heap int64 // live after the last garbage collection
-	log  int64
 }
 
 func pause(ctx context.Context, d time.Duration) error {
@@ -41,32 +40,30 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// settled leaves the node alone and reads it.
-func (s subject) settled(ctx context.Context, d time.Duration) (r reading, err error) {
-	if err := pause(ctx, d); err != nil {
-		return r, err
-	}
+func (s subject) path(name string) string {
+	return filepath.Join(s.data, fmt.Sprint("node-", s.at), name)
+}
+
+func (s subject) memory() (r reading, err error) {
 	if r.Memory, err = lab.MemoryOf(s.cluster.Nodes[s.at].PID); err != nil {
 		return r, err
 	}
-	dir := filepath.Join(s.data, fmt.Sprint("node-", s.at))
-	text, err := os.ReadFile(filepath.Join(dir, "server.log"))
-	if err != nil {
-		return r, err
+	text, err := os.ReadFile(s.path("server.log"))
+	if err == nil {
+		r.heap, err = liveHeap(text)
 	}
-	if r.heap, err = liveHeap(text); err != nil {
-		return r, err
+	return r, err
+}
+
+// largest returns the size of the largest of Raft's files that match a pattern; 0: there is none.
+func (s subject) largest(pattern string) (size int64) {
+	files, _ := filepath.Glob(s.path("data/raft/" + pattern))
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil {
+			size = max(size, info.Size())
+		}
 	}
-	logs, err := filepath.Glob(filepath.Join(dir, "data", "raft", "*.db"))
-	if err != nil || len(logs) != 1 {
-		return r, errors.Join(fmt.Errorf("%d log files in %s", len(logs), dir), err)
-	}
-	info, err := os.Stat(logs[0])
-	if err != nil {
-		return r, err
-	}
-	r.log = info.Size()
-	return r, nil
+	return size
 }
 
 // collection matches the heap sizes of a gctrace line: at the start, at the end, and what is live.
@@ -86,8 +83,8 @@ func liveHeap(log []byte) (int64, error) {
 const forgottenAtOnce = 4096
 
 // forget waits until the creations are no longer remembered, which later commands notice, each a part of them.
-func (s subject) forget(ctx context.Context, keys int) error {
-	if err := pause(ctx, remembered); err != nil {
+func (s subject) forget(ctx context.Context, keys int, created time.Time) error {
+	if err := pause(ctx, remembered-time.Since(created)); err != nil {
 		return err
 	}
 	for range keys/forgottenAtOnce + 4 {
@@ -100,7 +97,7 @@ func (s subject) forget(ctx context.Context, keys int) error {
 
 // restarts kills the node and starts it again, n times.
 func (s subject) restarts(ctx context.Context, n int) error {
-	var answering, serving []time.Duration
+	var answering, serving, busy []time.Duration
 	for range n {
 		if err := s.cluster.AwaitReady(ctx); err != nil {
 			return err
@@ -122,8 +119,14 @@ func (s subject) restarts(ctx context.Context, n int) error {
 			return err
 		}
 		serving, answering = append(serving, time.Since(start)), append(answering, <-up)
+		cpu, err := lab.CPUTime(s.cluster.Nodes[s.at].PID)
+		if err != nil {
+			return err
+		}
+		busy = append(busy, cpu)
 	}
 	fmt.Printf("  start to open door    %v\n  start to serving      %v\n", lab.Summarize(answering), lab.Summarize(serving))
+	fmt.Printf("  CPU until then        %v\n", lab.Summarize(busy))
 	return nil
 }
 
