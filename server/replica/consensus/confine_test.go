@@ -87,6 +87,7 @@ func TestEveryWayIsConfined(t *testing.T) {
 					return plain
 				}
 				n := &Node{ctx: t.Context(), running: make(chan struct{})}
+				n.pace.committed = func(uint64) uint64 { return 0 }
 				close(n.running)
 				return newWire(n, plain)
 			}

@@ -32,6 +32,15 @@ func (s parking) GetLog(index uint64, log *raft.Log) error {
 	return s.n.store.GetLog(index, log)
 }
 
+// StoreLogs implements raft.LogStore.
+func (s parking) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 0 {
+		s.n.pace.stored.Store(logs[len(logs)-1].Index)
+		s.n.pace.stirs.fire()
+	}
+	return s.LogCache.StoreLogs(logs)
+}
+
 // DeleteRange implements raft.LogStore. A leader that lacks what is applied here asks to cut it off; by Raft's rules there
 // is none, as long as no majority forgot. This node then keeps what may be the only copy. Of an end that is older than a recovery
 // nobody can say any more what was acknowledged.

@@ -62,6 +62,7 @@ type Node struct {
 	fsm *fsm.FSM
 	log *slog.Logger
 
+	pace       pace
 	memory     *keeper
 	running    chan struct{}          // closed when raft is there
 	introduced chan struct{}          // closed when everyone who could be reached was asked what it remembers of this node
@@ -87,6 +88,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		introduced: make(chan struct{}), running: make(chan struct{}),
 		backlog: backlog{least: cfg.SnapshotBytes, wake: make(chan struct{}, 1)},
 	}
+	n.pace.committed = n.committedIn
 	if err := n.start(); err != nil {
 		return nil, err
 	}
@@ -131,7 +133,7 @@ func (n *Node) start() (err error) {
 	_, restored := n.ends()
 	n.dropSuperseded(restored) // the node may have stopped right after it took that snapshot
 	close(n.running)
-	n.RegisterObserver(raft.NewObserver(nil, false, n.countLeaders))
+	n.RegisterObserver(raft.NewObserver(nil, false, n.observe))
 	n.store.Arm()
 	go n.snapshotWhenDue()
 	return nil
@@ -156,6 +158,7 @@ var ErrNotStopped = errors.New("raft did not stop in time")
 // hangs in a write does not end: it is left once the store says so, and after stopLimit in any case.
 func (n *Node) Close() error {
 	stopping := n.Shutdown()
+	n.pace.stirs.fire()
 	err := n.wire.Close()
 	n.cfg.Transport.CutRaft(true) // Raft waits for calls under way, and nobody has to answer them any more
 	n.store.Release()
@@ -253,11 +256,12 @@ func (n *Node) LogStats() storage.LogStats { return n.store.Stats() }
 // LeaderChanges counts the changes of the leader that Raft told of since the start.
 func (n *Node) LeaderChanges() uint64 { return n.changes.Load() }
 
-// countLeaders is called by Raft, which waits for it.
-func (n *Node) countLeaders(o *raft.Observation) bool {
+// observe is called by Raft, which waits for it.
+func (n *Node) observe(o *raft.Observation) bool {
 	if l, ok := o.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
 		n.changes.Add(1)
 	}
+	n.pace.stirs.fire()
 	return false // there is no channel to put it into
 }
 

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,6 +18,8 @@ type pipeline struct {
 	answers chan raft.AppendFuture
 	closed  chan struct{}
 	end     func()
+
+	accepted atomic.Uint64 // counts the requests that the follower took
 }
 
 func newPipeline(p raft.AppendPipeline) *pipeline {
@@ -39,6 +42,7 @@ func (p *pipeline) run() {
 				p.AppendPipeline.Close()
 				return
 			}
+			p.accepted.Add(1)
 		case <-p.closed:
 			return
 		}

@@ -47,6 +47,7 @@ func (s sealedOff) Snapshot() (raft.FSMSnapshot, error) {
 // ApplyBatch implements raft.BatchingFSM.
 func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
 	var bytes int64
+	s.n.pace.commits.fire()
 	for _, l := range logs {
 		bytes += int64(len(l.Data))
 		if l.Type == raft.LogConfiguration {

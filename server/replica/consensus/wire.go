@@ -32,7 +32,7 @@ func (w wire) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(p), nil
+	return newPaced(newPipeline(p), &w.n.pace), nil
 }
 
 // AppendEntries implements raft.Transport.
