@@ -64,7 +64,7 @@ var imports = map[string][]string{
 	"kms/gate":    {"kms", "kms/check", "kms/catalog", "kms/material", "auth", "auth/policy", "auth/oidc", "auth/limit", "audit", "audit/index", "seal", "seal/provider", "fsm", "secret", "trace"},
 	// the subjects of operations
 	"kms/keys":       {"kms", "kms/gate", "kms/check", "kms/catalog", "kms/material", "level", "auth", "auth/policy", "audit", "seal", "fsm", "secret"},
-	"kms/crypto":     {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "auth/policy", "secret"},
+	"kms/crypto":     {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "auth/policy", "audit", "secret"},
 	"kms/secrets":    {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "level", "auth", "audit", "fsm"},
 	"kms/identities": {"text", "kms", "kms/gate", "kms/check", "kms/catalog", "level", "auth", "auth/policy", "auth/oidc", "audit", "seal", "fsm", "secret"},
 	"kms/cluster":    {"kms", "kms/gate", "kms/check", "kms/catalog", "level", "seal", "seal/recipient", "seal/provider", "secret", "audit", "audit/index", "audit/chain", "fsm"},
@@ -138,6 +138,7 @@ var imports = map[string][]string{
 	"bench/compare":  {"bench/lab"},
 	"bench/audit":    {"bench/lab"},
 	"bench/raft":     {"bench/lab"},
+	"bench/replicas": {"bench/lab"},
 	"bench/reseal":   {"bench/lab"},
 	"bench/restore":  {"bench/lab"},
 	"bench/create":   {"bench/lab"},

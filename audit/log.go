@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/binary"
@@ -211,6 +212,32 @@ func (l *Log) append(r *Record) error {
 	}
 	if cap(*line) <= keepLine {
 		l.lines.Put(line)
+	}
+	if err != nil {
+		return l.block(err)
+	}
+	return nil
+}
+
+// AppendAll is Append for the records of one call of a known caller. They share writes, yet the call never has much more waiting than
+// one long record, so that it cannot fill the queue.
+func (l *Log) AppendAll(records []Record) error {
+	var groups []*group
+	var err error
+	for i, waiting := 0, 0; i < len(records) && err == nil; i++ {
+		records[i].EventID = l.nextID()
+		line := records[i].appendOpen(make([]byte, 0, 2<<10))
+		var g *group
+		if g, err = l.enqueue(&line); err == nil {
+			groups = append(groups, g)
+		}
+		if waiting += len(line); waiting >= maxDocument || i == len(records)-1 {
+			for _, g := range groups {
+				<-g.settled
+				err = cmp.Or(err, g.err)
+			}
+			groups, waiting = groups[:0], 0
+		}
 	}
 	if err != nil {
 		return l.block(err)

@@ -108,7 +108,7 @@ type Pair struct {
 	Members    []Pair
 	bare       bool // Value is a JSON number or boolean
 	list       bool // Members are an array: their keys are not rendered
-	whole      bool // Value is cut to 24 KiB
+	whole      bool // Value, or the array, is cut to 24 KiB
 }
 
 // Int is a Pair with a number.
@@ -140,6 +140,18 @@ func List[T ~string](key string, texts []T) Pair {
 
 // Entries is a Pair with an array of the entries' values.
 func Entries(key string, entries []Pair) Pair { return Pair{Key: key, Members: entries, list: true} }
+
+// FirstEntries is Entries with as many as one record shows uncut, at least one. The others belong into further records.
+func FirstEntries(key string, entries []Pair) (p Pair, n int) {
+	var text []byte
+	for size := len("[]"); n < len(entries); n++ {
+		text = entries[n].appendValue(text[:0], maxRecord)
+		if size += len(text) + len(","); size > maxDocument && n > 0 {
+			break
+		}
+	}
+	return Pair{Key: key, Members: entries[:n], list: true, whole: true}, n
+}
 
 // Document is a Pair with a text that is cut to 24 KiB: a policy is read as a whole or not at all.
 func Document(key, text string) Pair { return Pair{Key: key, Value: text, whole: true} }
@@ -342,7 +354,7 @@ func appendPairs(b []byte, pairs []Pair, to int) []byte {
 
 // appendList appends the values of entries as an array, as many as fit.
 func appendList(b []byte, entries []Pair, to int) []byte {
-	to = min(to, len(b)+maxObject) - len("]")
+	to -= len("]")
 	b = append(b, '[')
 	for i := range entries {
 		before := len(b)
@@ -361,8 +373,10 @@ func appendList(b []byte, entries []Pair, to int) []byte {
 // back.
 func (p *Pair) appendValue(b []byte, to int) []byte {
 	switch {
+	case p.list && p.whole:
+		return appendList(b, p.Members, min(to, len(b)+maxDocument))
 	case p.list:
-		return appendList(b, p.Members, to)
+		return appendList(b, p.Members, min(to, len(b)+maxObject))
 	case p.Members != nil:
 		return appendPairs(b, p.Members, to)
 	case p.Object != nil:

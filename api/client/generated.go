@@ -83,6 +83,21 @@ func (c *Client) GetPublicKey(ctx context.Context, r *kms.GetPublicKeyRequest, o
 	return do[kms.GetPublicKeyAnswer](ctx, c, c.routes["GetPublicKey"][0], r, opts)
 }
 
+// EncryptBatch encrypts up to 500 plaintexts, each with its own outcome.
+func (c *Client) EncryptBatch(ctx context.Context, r *kms.EncryptBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
+	return do[kms.BatchAnswer](ctx, c, c.routes["EncryptBatch"][0], r, opts)
+}
+
+// DecryptBatch decrypts up to 500 ciphertexts, each with its own outcome.
+func (c *Client) DecryptBatch(ctx context.Context, r *kms.DecryptBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
+	return do[kms.BatchAnswer](ctx, c, c.routes["DecryptBatch"][0], r, opts)
+}
+
+// GenerateDataKeyBatch makes up to 500 data keys, each with its own outcome.
+func (c *Client) GenerateDataKeyBatch(ctx context.Context, r *kms.GenerateDataKeyBatchRequest, opts ...Option) (*kms.BatchAnswer, error) {
+	return do[kms.BatchAnswer](ctx, c, c.routes["GenerateDataKeyBatch"][0], r, opts)
+}
+
 // CreateKey creates a key.
 func (c *Client) CreateKey(ctx context.Context, r *kms.CreateKeyRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["CreateKey"][0], r, opts)

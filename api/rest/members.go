@@ -27,6 +27,12 @@ var members = map[string]member{
 	"keys":                               {"The keys.", nil},
 	"key_spec":                           {"What the key is made of.", "SYMMETRIC_DEFAULT"},
 	"GenerateDataKeyRequest.key_spec":    {"The length of the data key.", "AES_256"},
+	"DataKeyItem.key_spec":               {"The length of the data key.", "AES_256"},
+	"items":                              {"What is asked for. Each item has its own outcome.", nil},
+	"BatchAnswer.results":                {"One result for each item.", nil},
+	"BatchResult.error":                  {"Why the item failed.", nil},
+	"ItemError.code":                     {"The error's code.", nil},
+	"ItemError.message":                  {"Text for people.", nil},
 	"KeyLastUsageAnswer.operations":      {}, // says enough itself
 	"key_usage":                          {"What the key is for.", "ENCRYPT_DECRYPT"},
 	"key_state":                          {"Whether the key can be used, and if not, why.", "Enabled"},

@@ -77,7 +77,7 @@ func (b *binding) blank(d *door.Door, w http.ResponseWriter, q *http.Request) *g
 
 // call turns a request into a call of the service. Every error is the client's.
 func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, body []byte) (*gate.Call, error) {
-	request := b.route.Operation.NewRequest()
+	request := reflect.New(b.route.Request).Interface()
 	if err := door.Decode(body, request); err != nil {
 		return nil, err
 	}

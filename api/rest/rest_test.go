@@ -125,7 +125,7 @@ func TestEveryOperationHasARoute(t *testing.T) {
 			t.Errorf("%s: %d %s", at, w.Code, w.Body)
 			continue
 		}
-		if got := reflect.TypeOf(f.call.Request).Elem(); got != rt.Operation.RequestType() {
+		if got := reflect.TypeOf(f.call.Request).Elem(); got != rt.Request {
 			t.Errorf("%s: the request is a %s", at, got)
 		}
 		if w.Header().Get(wire.HeaderIndex) != "2.41" || f.call.RequestID != w.Header().Get(wire.HeaderRequestID) || f.call.RequestID == "" {

@@ -13,7 +13,7 @@ import (
 type Route struct {
 	Method string
 	Path   string // segments in braces are path variables, named as the request's `path` tags
-	Name   string // the operation's name, or that of a system route; unique together with Path
+	Name   string // the operation's name, or that of a batch or a system route; unique together with Path
 
 	Operation *kms.Operation // nil for a system route
 	Request   reflect.Type   // the request's struct; nil when the route takes none
@@ -34,7 +34,7 @@ type Route struct {
 func Routes() []Route { return append(operationRoutes(), SystemRoutes()...) }
 
 func operationRoutes() []Route {
-	return slices.Concat(cryptoRoutes(), keyRoutes(), nameRoutes(), storeRoutes(), clusterRoutes(), identityRoutes(), secretRoutes())
+	return slices.Concat(cryptoRoutes(), batchRoutes(), keyRoutes(), nameRoutes(), storeRoutes(), clusterRoutes(), identityRoutes(), secretRoutes())
 }
 
 func cryptoRoutes() []Route {
@@ -61,6 +61,14 @@ func cryptoRoutes() []Route {
 }
 
 // keyRoutes are those of keys: what they are, their lifecycle, policies, tags, material and grants.
+func batchRoutes() []Route {
+	return []Route{
+		batch[kms.EncryptBatchRequest](kms.OpEncrypt, "/v1/keys/{key}/encrypt-batch", "Encrypts up to 500 plaintexts, each with its own outcome."),
+		batch[kms.DecryptBatchRequest](kms.OpDecrypt, "/v1/decrypt-batch", "Decrypts up to 500 ciphertexts, each with its own outcome."),
+		batch[kms.GenerateDataKeyBatchRequest](kms.OpGenerateDataKey, "/v1/keys/{key}/generate-data-key-batch", "Makes up to 500 data keys, each with its own outcome."),
+	}
+}
+
 func keyRoutes() []Route {
 	return []Route{
 		of(kms.OpCreateKey, "POST", "/v1/keys", "Creates a key."),
@@ -206,6 +214,13 @@ func of(op *kms.Operation, method, path, summary string, doc ...string) Route {
 		r.Status = http.StatusCreated
 	}
 	r.Open = op.Open
+	return r
+}
+
+// batch is the route of an operation for many items at once.
+func batch[Request any](op *kms.Operation, path, summary string) Route {
+	r := of(op, "POST", path, summary)
+	r.Name, r.Request, r.Answer = op.Name+"Batch", reflect.TypeFor[Request](), reflect.TypeFor[kms.BatchAnswer]()
 	return r
 }
 

@@ -1,7 +1,7 @@
 // Command compare measures side by side what an encrypt request costs in Lockstep and what the floors
 // of bench/floor cost on the same machine at the same time: echo, minimal, and encrypt on a follower
 // of a three-node cluster with Basic authentication, lease, authorization and audit record; and the same by a user who
-// signs with SigV4, under a key policy of 10 statements.
+// signs with SigV4, under a key policy of 10 statements. "batch" is 100 items with one context, "contexts" 100 with one each.
 //
 // It builds the programs, starts the floor and 'lockstep dev' as processes of their own, and lets
 // bench/load, another process, load one server after the other for several rounds whose order
@@ -25,6 +25,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
@@ -93,7 +94,18 @@ func run(ctx context.Context, dir string, o options) error {
 		{name: "sigv4", url: s.follower.URL + "/v1/keys/" + s.guarded + "/encrypt", pid: s.follower.PID, credential: &s.user, signed: true},
 		{name: "aws door", url: s.follower.URL + "/", pid: s.follower.PID, credential: &root, signed: true, operation: "TrentService.Encrypt",
 			body: `{"KeyId":"` + s.key + `","Plaintext":"` + plaintext + `","EncryptionContext":{"purpose":"bench"}}`},
+		{name: "batch", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(1)},
+		{name: "contexts", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(100)},
 	}, func(t target) (measurement, error) { return load(ctx, dir, o, t) })
+}
+
+// batchOf is a batch of 100 items with so many different encryption contexts.
+func batchOf(contexts int) string {
+	items := make([]string, 100)
+	for i := range items {
+		items[i] = fmt.Sprintf(`{"plaintext":%q,"encryption_context":{"purpose":"bench-%d"}}`, plaintext, i%contexts)
+	}
+	return `{"items":[` + strings.Join(items, ",") + `]}`
 }
 
 func openCluster(ctx context.Context, dir string, o options) (*lab.Cluster, error) {
@@ -142,6 +154,13 @@ func prepare(ctx context.Context, c *lab.Cluster) (*setting, error) {
 	}
 	if decrypted.Plaintext != plaintext {
 		return nil, errors.New("what the follower encrypted came back changed from another node")
+	}
+	var batch struct{ Results []struct{ Ciphertext string } } // its status says nothing of its items
+	if err := c.Call(ctx, http.MethodPost, s.follower.URL+"/v1/keys/"+s.key+"/encrypt-batch", batchOf(100), &batch); err != nil {
+		return nil, err
+	}
+	if len(batch.Results) != 100 || batch.Results[99].Ciphertext == "" {
+		return nil, errors.New("a batch was not encrypted to its end")
 	}
 	return s, s.guard(ctx)
 }

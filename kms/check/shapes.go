@@ -77,6 +77,8 @@ var shapes = map[string]*Shape{
 	"Recipients":   {Least: 1, Most: 32, Each: "RecipientKey"},
 	"RecipientKey": {Least: 1, Most: 4096},
 
+	"Items": {Least: 1, Most: 500}, // of a batch
+
 	// Names of providers' keys that unseal.
 	"AutoUnsealKey": {Least: 1, Most: 1024},
 

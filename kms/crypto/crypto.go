@@ -36,6 +36,7 @@ func Bind(t *gate.Table) {
 	})
 	cryptoUses(t.Uses)
 	dataKeyUses(t.Uses)
+	batchUses(t.Uses)
 	signUses(t.Uses)
 	xksUses(t.Uses)
 	transitUses(t.Uses)
@@ -99,7 +100,10 @@ func onSameKey(r *gate.Request, q *kms.ReEncryptRequest) bool {
 
 // ready returns nil when the key's state and usage allow the operation, and notes the key as used.
 func ready(r *gate.Request, k *catalog.Key) error {
-	state := k.StateAt(r.LogNow())
+	state := k.State
+	if k.Origin == kms.OriginExternal { // only imported material expires, and log time costs a system call
+		state = k.StateAt(r.LogNow())
+	}
 	if err := kms.CheckState(r.Op.States, state, k.ARN); err != nil {
 		if state == kms.StatePendingDeletion || state == kms.StatePendingReplicaDeletion {
 			r.Doomed = k

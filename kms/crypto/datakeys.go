@@ -36,7 +36,7 @@ func takeDataKeySize(r *gate.Request, m *check.Member, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.GenerateDataKeyRequest)
 	r.Note(m.Name, kms.Printable(string(q.KeySpec)))
 	if (q.KeySpec == "") == (q.NumberOfBytes == nil) {
-		return kms.Errorf(kms.CodeValidation, "Please specify either number of bytes or key spec.")
+		return errTwoSizes()
 	}
 	if q.NumberOfBytes == nil {
 		return m.Shape.Refuse(m.Name, string(q.KeySpec))
@@ -45,12 +45,16 @@ func takeDataKeySize(r *gate.Request, m *check.Member, _ reflect.Value) error {
 	return check.Named("NumberOfBytes").Number("numberOfBytes", *q.NumberOfBytes)
 }
 
+func errTwoSizes() error {
+	return kms.Errorf(kms.CodeValidation, "Please specify either number of bytes or key spec.")
+}
+
 // dataKeyLength returns how many bytes a request asks for.
-func dataKeyLength(q *kms.GenerateDataKeyRequest) int {
-	if q.KeySpec == kms.DataKeyAES128 {
+func dataKeyLength(spec kms.DataKeySpec, bytes *int) int {
+	if spec == kms.DataKeyAES128 {
 		return 16
 	}
-	return gate.OrElse(q.NumberOfBytes, 32)
+	return gate.OrElse(bytes, 32)
 }
 
 func dataKey(r *gate.Request, q *kms.GenerateDataKeyRequest) (any, error) {
@@ -61,7 +65,7 @@ func dataKey(r *gate.Request, q *kms.GenerateDataKeyRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	plaintext := make([]byte, dataKeyLength(q))
+	plaintext := make([]byte, dataKeyLength(q.KeySpec, q.NumberOfBytes))
 	rand.Read(plaintext) // never fails: the runtime ends the process first
 	ciphertext, err := seal(r, k, kms.AlgorithmSymmetricDefault, q.EncryptionContext, plaintext)
 	if err == nil && q.DryRun {

@@ -17,6 +17,8 @@
 //   - A refusal that a stale view could get wrong leaves only after the node confirmed its view and
 //     authenticated and decided the request again. Malformed input is refused at once.
 //
+//   - Each item of a batch gets the outcome that a single call would get.
+//
 //   - A change is decided again when anything that the decision read has changed, for at most 5 s. On a node, those of one
 //     record that meet take turns; between nodes the replica sees to it that each gets through.
 //

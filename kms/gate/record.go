@@ -16,6 +16,7 @@ type Recorded struct {
 	Parameters []audit.Pair      // see Use.check; in noted as long as they fit
 	resources  [2]audit.Resource // those that were found
 	Found      int
+	Parts      []Part   // of an itemized call that is answered
 	eventID    [16]byte // of the record
 }
 
@@ -49,6 +50,8 @@ func (r *Request) audit(answer any, err error) error {
 	if err != nil {
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
+	} else if len(r.Parts) > 0 {
+		return r.auditParts(rec)
 	} else {
 		rec.Response = r.elements(answer)
 	}
@@ -156,17 +159,27 @@ func (r *Request) noteUse() {
 	for _, k := range r.Used[:r.UsedKeys] {
 		k.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, r.eventID)
 	}
+	for _, p := range r.Parts {
+		if p.Served > 0 {
+			p.Key.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, p.eventID)
+		}
+	}
 }
 
 // observe tells the observer how the call ended.
 func (r *Request) observe(err error) {
 	code := kms.CodeOf(err)
-	switch {
-	case code == "":
+	if code == "" {
+		for _, p := range r.Parts {
+			for range p.Served {
+				r.Observer.Used(r.Op, p.Key.Spec, p.Key.ID)
+			}
+		}
 		for _, k := range r.Used[:r.UsedKeys] {
 			r.Observer.Used(r.Op, k.Spec, k.ID)
 		}
-	case r.Doomed != nil && code == kms.CodeInvalidState:
+	}
+	if r.Doomed != nil && (code == kms.CodeInvalidState || len(r.Parts) > 0) {
 		r.Observer.PendingDeletion(r.Doomed.ARN)
 	}
 	r.Observer.Request(r.Op, r.Call.Door, code, r.Now().Sub(r.started))

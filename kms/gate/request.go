@@ -50,11 +50,12 @@ type Parsed struct {
 
 // Decision has the state that a decision is based on, and what allowed it. When the view changes, the request is decided again.
 type Decision struct {
-	Hold      catalog.Hold
-	held      bool
-	View      *catalog.View // changes between decisions only
-	confirmed bool          // the view has everything that was committed when the request arrived
-	leased    bool          // the answer relies on the lease, not on a confirmed view
+	Hold        catalog.Hold
+	held        bool
+	View        *catalog.View // changes between decisions only
+	confirmed   bool          // the view has everything that was committed when the request arrived
+	unconfirmed error         // why the view could not be confirmed, see OfItem
+	leased      bool          // the answer relies on the lease, not on a confirmed view
 
 	Work   policy.Work   // how much work decisions may still take
 	looped policy.Work   // how much earlier ones took, see Another
@@ -234,10 +235,12 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 	for met := false; ; {
 		answer, err := r.Attempt(verdict)
 		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed {
-			if err := r.confirm(ctx); err != nil {
-				return nil, err
+			if r.unconfirmed = r.confirm(ctx); r.unconfirmed == nil || r.use.itemized {
+				answer, err = r.Attempt(verdict)
 			}
-			answer, err = r.Attempt(verdict)
+			if err != nil && r.unconfirmed != nil {
+				return nil, r.unconfirmed
+			}
 		}
 		first, ok := err.(*Unmade)
 		if !ok {
@@ -432,6 +435,10 @@ func WipeAnswer(answer any) {
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Type() == reflect.TypeFor[kms.Sensitive]() {
 			secret.Wipe(f.Bytes())
+		} else if f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct && f.CanInterface() {
+			for j := range f.Len() {
+				WipeAnswer(f.Index(j).Interface())
+			}
 		}
 	}
 }

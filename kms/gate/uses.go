@@ -56,9 +56,10 @@ type Use struct {
 	Authorize func(*Request) error
 	act       func(context.Context, *Request) (answer any, index uint64, err error)
 
-	urgent  bool // see Urgent
-	lasting bool // see Lasting
-	fresh   bool // see Fresh
+	urgent   bool // see Urgent
+	lasting  bool // see Lasting
+	fresh    bool // see Fresh
+	itemized bool // see Itemized
 	// First returns an *Unmade when what an alias names is made now that it is used first, else the refusal.
 	First func(r *Request, alias string, refusal error) error
 

@@ -101,7 +101,7 @@ func TestPanicsShowNothing(t *testing.T) {
 			continue
 		}
 		w := restWay(rt)
-		request := requests("k", "alias/a", []byte("canary of a ciphertext"))[rt.Operation]
+		request := asRouteTakes(rt, requests("k", "alias/a", []byte("canary of a ciphertext"))[rt.Operation])
 		if request == nil {
 			continue
 		}

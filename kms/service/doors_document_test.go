@@ -31,7 +31,7 @@ func TestDocumentIsTrue(t *testing.T) {
 		if r, ok := request.(*kms.DecryptRequest); ok && strings.Contains(rt.Path, "{key}") {
 			r.KeyID = "alias/a"
 		}
-		q := w.make(op, request, false)
+		q := w.make(op, asRouteTakes(rt, request), false)
 		body, err := io.ReadAll(q.Body)
 		if err != nil {
 			t.Fatal(err)

@@ -357,7 +357,7 @@ func vaultWay() way {
 // ways are those through every door that serves an operation.
 func ways(op *kms.Operation) (all []way) {
 	for _, rt := range wire.Routes() {
-		if rt.Operation == op && (op != kms.OpDecrypt || !strings.Contains(rt.Path, "{key}")) {
+		if rt.Operation == op && rt.Request == op.RequestType() && (op != kms.OpDecrypt || !strings.Contains(rt.Path, "{key}")) {
 			all = append(all, restWay(rt))
 		}
 	}

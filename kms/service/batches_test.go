@@ -1,0 +1,172 @@
+package service_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+)
+
+// batchOn returns the results of a batch, whose items must end with these codes.
+func batchOn(t *testing.T, n *servicetest.Node, who servicetest.Credentials, op *kms.Operation, request any, codes ...kms.Code) []kms.BatchResult {
+	t.Helper()
+	answer, err := n.Do(who, op, request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	results := answer.(*kms.BatchAnswer).Results
+	got := make([]kms.Code, len(results))
+	for i, r := range results {
+		if r.Error != nil {
+			if got[i] = r.Error.Code; r.KeyID != "" || r.Plaintext != nil || r.CiphertextBlob != nil {
+				t.Errorf("item %d failed, and has a result", i)
+			}
+		}
+	}
+	if !slices.Equal(got, codes) {
+		t.Fatalf("the items end with %q, want %q", got, codes)
+	}
+	return results
+}
+
+func textOfRecord(v any) string {
+	text, _ := json.Marshal(v)
+	return string(text)
+}
+
+func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	shop := w.hire(t, "shop", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*",
+		"Condition":{"StringEquals":{"kms:EncryptionContext:tenant":"a","kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}}]}`)
+	a, b := map[string]string{"tenant": "a"}, map[string]string{"tenant": "b"}
+	item := func(text string, context map[string]string) kms.EncryptItem {
+		return kms.EncryptItem{Plaintext: []byte(text), EncryptionContext: context}
+	}
+	before := len(w.Records())
+	made := batchOn(t, w.Node, shop, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
+		item("one", a), item("two", b), item("", a), item("four", a), item("five", map[string]string{"k": strings.Repeat("v", 9000)}),
+	}}, "", kms.CodeAccessDenied, kms.CodeValidation, "", kms.CodeValidation)
+	records := w.Records()[before:]
+	shown := `{"contexts":[{"encryptionContext":{"tenant":"a"},"items":2},{"encryptionContext":{"tenant":"b"},"errors":{"access_denied":1},"items":1},` +
+		`{"encryptionContext":{"tenant":"a"},"errors":{"validation":1},"items":1},{"errors":{"validation":1},"items":1}],"failed":3,"items":5,"keyId":"` + key + `"}`
+	if len(records) != 1 || textOfRecord(records[0]["requestParameters"]) != shown || records[0]["eventName"] != "Encrypt" {
+		t.Errorf("records: %s", textOfRecord(records))
+	}
+	if last := textOfRecord(w.must(t, w.alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})); !strings.Contains(last, records[0]["eventID"].(string)) {
+		t.Errorf("the last use is not the batch: %s", last)
+	}
+	opened := batchOn(t, w.Node, shop, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{
+		{CiphertextBlob: made[3].CiphertextBlob, EncryptionContext: a},
+		{CiphertextBlob: w.encrypt(t, w.alice, key, "theirs", b), EncryptionContext: b},
+		{CiphertextBlob: changed(made[0].CiphertextBlob, 60), EncryptionContext: a},
+		{CiphertextBlob: w.encrypt(t, w.alice, key, "single", a), EncryptionContext: a},
+	}}, "", kms.CodeAccessDenied, kms.CodeInvalidCiphertext, "")
+	if string(opened[0].Plaintext) != "four" || string(opened[3].Plaintext) != "single" {
+		t.Error("the plaintexts came back changed")
+	}
+	for _, n := range []int{0, 501} {
+		_, err := w.Do(shop, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: make([]kms.EncryptItem, n)})
+		want(t, fmt.Sprint(n, " items"), err, kms.CodeValidation)
+	}
+}
+
+func TestBatchHasARecordForEachKey(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	keys, foreign := []string{w.CreateKey(w.alice), w.CreateKey(w.alice), w.CreateKey(w.alice)}, w.CreateKey(w.bob)
+	var q kms.DecryptBatchRequest
+	for _, key := range keys {
+		q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.alice, key, "p", nil)})
+	}
+	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.bob, foreign, "p", nil)}, kms.DecryptItem{CiphertextBlob: []byte("nonsense")})
+	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: keys[2]})
+	before := len(w.Records())
+	batchOn(t, w.Node, w.alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeInvalidCiphertext)
+	records := w.Records()[before:]
+	if all := textOfRecord(records); len(records) != 3 || strings.Contains(all, foreign) || strings.Count(all, "keyUnknown") != 2 {
+		t.Fatal(all)
+	}
+	for i, key := range keys {
+		if !strings.Contains(textOfRecord(records[i]["resources"]), key) || (records[i]["errorCode"] != nil) != (i == 2) {
+			t.Errorf("record %d: %v", i, records[i])
+		}
+	}
+}
+
+// Long contexts push no other out of the trail.
+func TestBatchRecordsEveryContext(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.alice)}
+	for i := range 500 {
+		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"row": strings.Repeat("\x7f", 4*i) + "end of a row"}})
+	}
+	batchOn(t, w.Node, w.alice, kms.OpEncrypt, &q, make([]kms.Code, 500)...)
+	if n := bytes.Count(w.Lines(), []byte("end of a row")); n != 500 {
+		t.Errorf("the trail has %d whole contexts", n)
+	}
+}
+
+func TestBatchOnANodeThatIsBehind(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.encrypt(t, w.alice, w.CreateKey(w.alice), "old", nil)}}}
+	n := w.behind(t)
+	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.alice, w.CreateKey(w.alice), "new", nil)})
+	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "no leader") }})
+	batchOn(t, n, w.alice, kms.OpDecrypt, &q, "", kms.CodeCannotConfirm)
+	_, err := n.Do(w.hire(t, "late", ""), kms.OpDecrypt, &q)
+	want(t, "a caller whom the node does not know yet", err, kms.CodeCannotConfirm)
+	n.Break(servicetest.Faults{})
+	results := batchOn(t, n, w.alice, kms.OpDecrypt, &q, "", "")
+	if gate.WipeAnswer(&kms.BatchAnswer{Results: results}); !bytes.Equal(results[1].Plaintext, make([]byte, 3)) {
+		t.Error("an answer that is withheld keeps its plaintexts")
+	}
+	n.Break(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "over") }})
+	_, err = n.Do(w.alice, kms.OpDecrypt, &q)
+	want(t, "without a lease", err, kms.CodeNoLease)
+	n.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("full") }})
+	_, err = n.Do(w.alice, kms.OpDecrypt, &q)
+	want(t, "without a record", err, kms.CodeAuditBlocked)
+}
+
+func TestBatchOfDataKeys(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.GenerateDataKeyBatchRequest{KeyID: w.CreateKey(w.alice), Items: []kms.DataKeyItem{
+		{}, {KeySpec: kms.DataKeyAES128}, {NumberOfBytes: ptr(7)}, {NumberOfBytes: ptr(-1)}, {KeySpec: "DES"}, {KeySpec: kms.DataKeyAES128, NumberOfBytes: ptr(7)}}}
+	results := batchOn(t, w.Node, w.alice, kms.OpGenerateDataKey, &q, "", "", "", kms.CodeValidation, kms.CodeValidation, kms.CodeValidation)
+	for i, length := range []int{32, 16, 7} {
+		if w.decrypts(t, results[i].CiphertextBlob, string(results[i].Plaintext)); len(results[i].Plaintext) != length {
+			t.Errorf("data key %d has %d bytes", i, len(results[i].Plaintext))
+		}
+	}
+	blind := w.hire(t, "blind", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:GenerateDataKeyWithoutPlaintext","Resource":"*"}]}`)
+	q.Items = q.Items[:1]
+	batchOn(t, w.Node, blind, kms.OpGenerateDataKey, &q, kms.CodeAccessDenied)
+	q.WithoutPlaintext = true
+	if r := batchOn(t, w.Node, blind, kms.OpGenerateDataKey, &q, "")[0]; r.Plaintext != nil || r.CiphertextBlob == nil {
+		t.Error("a data key without its plaintext has one, or no ciphertext")
+	}
+}
+
+// asRouteTakes returns a request as it is, or for the route of a batch as its first item, before an empty one.
+func asRouteTakes(rt wire.Route, request any) any {
+	if rt.Request == rt.Operation.RequestType() {
+		return request
+	}
+	switch q := request.(type) {
+	case *kms.EncryptRequest:
+		return &kms.EncryptBatchRequest{KeyID: q.KeyID, Items: []kms.EncryptItem{{Plaintext: q.Plaintext}, {}}}
+	case *kms.DecryptRequest:
+		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {}}}
+	case *kms.GenerateDataKeyRequest:
+		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {}}}
+	}
+	return nil
+}
