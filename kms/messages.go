@@ -186,6 +186,7 @@ type (
 		Version      string `json:"version"`
 		Reason       string `json:"reason,omitempty"`  // why it is not healthy
 		Demoted      bool   `json:"demoted,omitempty"` // has no vote until an operator gives it one
+		Replica      bool   `json:"replica,omitzero"`  // has no vote, by its own configuration
 	}
 
 	// MembersAnswer lists the members.

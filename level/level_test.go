@@ -114,6 +114,7 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 	if err != nil || len(files) < 50 {
 		t.Fatal(len(files), err)
 	}
+	files = append(files, "../server/replica/members.go") // writes the records of nodes
 	var writers []byte
 	for _, file := range files {
 		source, err := os.ReadFile(file)
@@ -125,7 +126,7 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 		}
 	}
 	for _, feature := range regexp.MustCompile(`(\w+) += &Feature\{.*(?:Fields|Values): `).FindAllSubmatch(table, -1) {
-		if !bytes.Contains(writers, append([]byte(".Allow(level."), feature[1]...)) {
+		if !regexp.MustCompile(`(\.Allow\(|level\.Taken\(v, )level\.` + string(feature[1])).Match(writers) {
 			t.Errorf("nobody asks View.Allow(level.%s) before writing it", feature[1])
 		}
 	}

@@ -10,6 +10,7 @@ var Table = []*Feature{
 	LongMacKeys,
 	Rekeying,
 	Votes,
+	Replicas,
 	Restores,
 	Retirement,
 	AccountAliases,
@@ -36,6 +37,9 @@ var (
 
 	// Votes stay with an operator's word only while no leader of release 1 gives every node one.
 	Votes = &Feature{Name: "Votes and leadership that operators move", Level: 2, Fields: []string{"roster.Node.Demoted"}, Calls: []string{"replica.vote", "replica.lead"}}
+
+	// Replicas stay without a vote for the same reason.
+	Replicas = &Feature{Name: "Replicas", Level: 2, Fields: []string{"roster.Node.Replica"}, Calls: []string{"replica.follow"}}
 
 	// Restores put the state of a backup in the place of the cluster's.
 	Restores = &Feature{Name: "Restores of backups", Level: 2, Records: []fsm.Kind{fsm.KindStaged, fsm.KindRestore}}

@@ -44,6 +44,7 @@ type Config struct {
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
 	PeerTLS    TLSFiles `yaml:"peer_tls"`
 	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
+	Replica    bool     `yaml:"replica" help:"serve everything, but never vote or lead; such a node need not be in peers"`
 
 	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
 
@@ -138,7 +139,7 @@ type LimitsConfig struct {
 type RaftConfig struct {
 	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"silence of the leader after which a follower stands for election"`
 	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a candidate without a majority tries again"`
-	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"longest wait before followers hear of a commit on an idle log"`
+	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
 	TrailingBytes      int64         `yaml:"trailing_bytes" help:"bytes of log entries kept behind a snapshot, if that is less than trailing_logs; those since the snapshot before it stay. 0 is no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
@@ -516,7 +517,7 @@ func (c *Config) validatePeers(bad func(string, ...any)) {
 		}
 		self = self || p.Name == c.Name
 	}
-	if !self {
+	if !self && (!c.Replica || len(c.Peers) == 0) {
 		bad("peers: list the nodes of the cluster, %q itself included", c.Name)
 	}
 }

@@ -198,7 +198,7 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 
 	peer := n.files.peer.Load()
 	identity := replica.NewIdentity(replica.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: seams.Version,
-		Peers: expectedPeers(cfg), Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
+		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
 	var err error
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: seams.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
 		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: seams.Dial, Logger: s.logs.Of("transport")})

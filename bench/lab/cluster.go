@@ -48,6 +48,7 @@ type DevOptions struct {
 	BasePort int
 	Kept     string   // data folder that outlives the cluster; default a folder in Dir
 	Nodes    int      // default 3
+	Replicas int      // further nodes, without a vote
 	Env      []string // NAME=value, of the nodes beside this process's environment
 }
 
@@ -60,8 +61,11 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 		o.Nodes = 3
 	}
 	c := &Cluster{envFile: filepath.Join(o.Dir, "dev.env"), program: filepath.Join(o.Dir, "lockstep"), kept: o.Kept, basePort: o.BasePort}
-	var err error
-	c.dev, err = startWith(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes))
+	err := os.RemoveAll(c.envFile) // that of an earlier cluster
+	if err != nil {
+		return nil, err
+	}
+	c.dev, err = startWith(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas))
 	if err != nil {
 		return nil, err
 	}

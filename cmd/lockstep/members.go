@@ -34,6 +34,9 @@ func (a commands) operatorMembers() *cobra.Command {
 			return a.Print(answer, func(w io.Writer) {
 				cli.Row(w, "NAME", "ADDRESS", "VOTER", "LEADER", "SEALED", "HEALTHY", "INDEX", "VERSION", "REASON")
 				for _, m := range answer.Members {
+					if m.Reason == "" && m.Replica {
+						m.Reason = "replica"
+					}
 					if m.Reason == "" && m.Demoted {
 						m.Reason = "demoted"
 					}
@@ -163,7 +166,11 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 		}
 		fmt.Fprintf(a.Err, "%s may join: start and unseal it\n", next)
 	}
-	for !has(answer, next, func(m kms.Member) bool { return m.Voter && m.Healthy && !m.Sealed }) {
+	replica := has(answer, old, func(m kms.Member) bool { return m.Replica }) // only then its successor needs no vote
+	for !has(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
+		if !replica && has(answer, next, func(m kms.Member) bool { return m.Replica }) {
+			return fmt.Errorf("%s is a replica and cannot take over a vote, so %s stays; restart it without the setting replica", next, old)
+		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s does not vote and serve yet, so %s stays; the same command goes on", next, old)

@@ -155,18 +155,18 @@ func TestBatchOfDataKeys(t *testing.T) {
 	}
 }
 
-// asRouteTakes returns a request as it is, or for the route of a batch as its first item, before an empty one.
+// asRouteTakes returns a request as it is, or for the route of a batch as its first item, before one that fails.
 func asRouteTakes(rt wire.Route, request any) any {
 	if rt.Request == rt.Operation.RequestType() {
 		return request
 	}
 	switch q := request.(type) {
 	case *kms.EncryptRequest:
-		return &kms.EncryptBatchRequest{KeyID: q.KeyID, Items: []kms.EncryptItem{{Plaintext: q.Plaintext}, {}}}
+		return &kms.EncryptBatchRequest{KeyID: q.KeyID, Items: []kms.EncryptItem{{Plaintext: q.Plaintext}, {Plaintext: make([]byte, 5000)}}}
 	case *kms.DecryptRequest:
-		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {}}}
+		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
 	case *kms.GenerateDataKeyRequest:
-		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {}}}
+		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: ptr(5000)}}}
 	}
 	return nil
 }

@@ -268,7 +268,7 @@ func TestSealedNodesLengthenNoBound(t *testing.T) {
 		n.opened.sealed.Store(true)
 		n.bound.Store(int64(testBound))
 		c.until("a report of the sealed node", func() bool {
-			_, err := n.r.polls.ask(context.Background())
+			_, err := n.r.polls.Ask(context.Background())
 			return err == nil
 		})
 		n.bound.Store(int64(bound))

@@ -57,7 +57,7 @@ func (r *Replica) settleIn() error {
 	case r.leadership.Load() != nil:
 		return r.join(ctx, r.id.record())
 	case leader != "" && leader != r.name:
-		_, err := rpc.Call[empty](ctx, r.transport, leader, methodJoin, empty{})
+		_, err := rpc.Call[empty](ctx, r.transport, leader, r.id.joinMethod(), empty{})
 		return r.heedRefusal(err)
 	}
 	// Without a leader, as a node is when the others dropped it, the others say how it stands.
@@ -131,11 +131,11 @@ func (r *Replica) formOrJoin(ctx context.Context) error {
 }
 
 // formation decides whether the node called name, which has no state and whose own answer is own,
-// forms the cluster: its first servers. Only the first name of the list does, and only when every
+// forms the cluster: its first servers. Only the first voter of the list does, and only when every
 // node of the list is there, has the same list and no state. None and no error: one has state, which
 // shows that the cluster was formed already.
 func formation(list []Peer, name string, own statusAnswer, peers map[string]statusAnswer) ([]raft.Server, error) {
-	first := true
+	first := !own.Replica
 	var servers []raft.Server
 	var missing []string
 	for _, p := range list {
@@ -145,10 +145,11 @@ func formation(list []Peer, name string, own statusAnswer, peers map[string]stat
 		} else if ok && answer.HasState {
 			return nil, nil
 		}
-		first = first && name <= p.Name
+		first = first && (name <= p.Name || answer.Replica)
 		switch {
 		case ok && answer.List != own.List:
 			return nil, rpc.Errorf(rpc.KindRefused, "node %s expects other peers than this node does: the lists in the configurations must be equal", p.Name)
+		case answer.Replica: // joins afterwards
 		case ok:
 			servers = append(servers, raft.Server{ID: raft.ServerID(answer.NodeID), Address: raft.ServerAddress(p.Name)})
 		default:
@@ -156,8 +157,10 @@ func formation(list []Peer, name string, own statusAnswer, peers map[string]stat
 		}
 	}
 	switch {
-	case len(servers) < len(list) || len(list) == 0:
-		return nil, rpc.Errorf(rpc.KindNoQuorum, "%d of %d expected nodes were found; missing: %s", len(servers), len(list), strings.Join(missing, ", "))
+	case len(missing) > 0 || len(list) == 0:
+		return nil, rpc.Errorf(rpc.KindNoQuorum, "%d of %d expected nodes were found; missing: %s", len(list)-len(missing), len(list), strings.Join(missing, ", "))
+	case len(servers) == 0:
+		return nil, rpc.Errorf(rpc.KindRefused, "all expected nodes are replicas, and a cluster needs a voter")
 	case !first:
 		return nil, rpc.Errorf(rpc.KindNoQuorum, "the first node of the list forms the cluster")
 	}
@@ -173,7 +176,7 @@ func (r *Replica) joinAnywhere(ctx context.Context, peers map[string]statusAnswe
 			continue
 		}
 		asked[answer.Leader] = true
-		if _, err = rpc.Call[empty](ctx, r.transport, answer.Leader, methodJoin, empty{}); err == nil {
+		if _, err = rpc.Call[empty](ctx, r.transport, answer.Leader, r.id.joinMethod(), empty{}); err == nil {
 			return nil
 		}
 	}
@@ -225,7 +228,7 @@ func (r *Replica) askStatus(ctx context.Context) map[string]statusAnswer {
 // status is this node's answer to askStatus.
 func (r *Replica) status() statusAnswer {
 	return statusAnswer{
-		NodeID: r.nodeID, List: r.id.listHash(), Leader: r.raft.LeaderName(),
+		NodeID: r.nodeID, List: r.id.listHash(), Leader: r.raft.LeaderName(), Replica: r.id.cfg.Replica,
 		HasState: len(r.raft.Servers()) > 0 || r.raft.LastIndex() > 0 || r.id.cfg.Dir.ClusterID() != "", Doubt: r.raft.Doubt(),
 	}
 }

@@ -13,6 +13,7 @@ import (
 const (
 	methodStatus   = "replica.status"   // anyone to anyone: has this node state, who leads
 	methodJoin     = "replica.join"     // anyone to the leader: take me in, or note what changed
+	methodFollow   = "replica.follow"   // methodJoin of a replica, which a leader of release 1 must not understand
 	methodPoll     = "replica.poll"     // member to leader: a read index for a report
 	methodTerm     = "replica.term"     // leader to voter: which term have you seen
 	methodPropose  = "replica.propose"  // member to leader: transactions
@@ -25,10 +26,11 @@ const (
 
 type statusAnswer struct {
 	NodeID   string          `cbor:"1,keyasint"`
-	List     string          `cbor:"2,keyasint"` // hash of the expected peers
-	HasState bool            `cbor:"3,keyasint"` // is or was part of a cluster
-	Leader   string          `cbor:"4,keyasint"` // name, "" when unknown
-	Doubt    consensus.Doubt `cbor:"5,keyasint"` // why it has no vote
+	List     string          `cbor:"2,keyasint"`           // hash of the expected peers
+	HasState bool            `cbor:"3,keyasint"`           // is or was part of a cluster
+	Leader   string          `cbor:"4,keyasint"`           // name, "" when unknown
+	Doubt    consensus.Doubt `cbor:"5,keyasint"`           // why it has no vote
+	Replica  bool            `cbor:"6,keyasint,omitempty"` // it is none of the first voters
 }
 
 // pollRequest is a member's report; it rides on every poll.
@@ -87,12 +89,14 @@ func callLeader[T any](ctx context.Context, r *Replica, leader, method string, r
 // register connects the handlers; Raft runs.
 func (r *Replica) register() {
 	rpc.Handle(r.transport, methodStatus, func(_ context.Context, _ transport.Peer, _ empty) (statusAnswer, error) { return r.status(), nil })
-	rpc.Handle(r.transport, methodJoin, func(ctx context.Context, p transport.Peer, _ empty) (empty, error) {
-		return empty{}, r.join(ctx, roster.Node{
-			Schema: 1, Name: p.Name, NodeID: p.NodeID, KeyHash: p.KeyHash[:],
-			APIAddr: p.APIAddr, PeerAddr: p.PeerAddr, Version: p.Version, FeatureLevel: p.FeatureLevel,
+	for _, method := range []string{methodJoin, methodFollow} {
+		rpc.Handle(r.transport, method, func(ctx context.Context, p transport.Peer, _ empty) (empty, error) {
+			return empty{}, r.join(ctx, roster.Node{
+				Schema: 1, Name: p.Name, NodeID: p.NodeID, KeyHash: p.KeyHash[:],
+				APIAddr: p.APIAddr, PeerAddr: p.PeerAddr, Version: p.Version, FeatureLevel: p.FeatureLevel, Replica: method == methodFollow,
+			})
 		})
-	})
+	}
 	rpc.Handle(r.transport, methodPoll, func(ctx context.Context, p transport.Peer, q pollRequest) (pollAnswer, error) {
 		return r.servePoll(ctx, p, q)
 	})

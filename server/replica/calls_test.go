@@ -3,7 +3,6 @@ package replica
 import (
 	"bytes"
 	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -54,45 +53,6 @@ func again[T any](t *testing.T, b []byte) {
 	w, err := rpc.Decode[T](first)
 	if err != nil || !bytes.Equal(first, rpc.Encode(w)) {
 		t.Fatalf("%T: %x decodes, but not what it is encoded to: %v", v, b, err)
-	}
-}
-
-// A run of the gate is shared only by those who asked before it began.
-func TestGate(t *testing.T) {
-	begin, runs := make(chan struct{}), 0
-	g := newGate(context.Background(), 0, func(context.Context) (int, error) {
-		runs++
-		n := runs
-		<-begin
-		return n, nil
-	})
-	results := make(chan int, 8)
-	ask := func() {
-		n, _ := g.ask(context.Background())
-		results <- n
-	}
-	go ask()
-	waitFor(t, func() bool { g.mu.Lock(); defer g.mu.Unlock(); return g.running && g.next == nil })
-	for range 5 {
-		go ask()
-	}
-	late := func() bool { g.mu.Lock(); defer g.mu.Unlock(); return g.next != nil }
-	waitFor(t, late)
-	begin <- struct{}{}
-	if n := <-results; n != 1 {
-		t.Fatalf("the first asker got run %d", n)
-	}
-	close(begin)
-	for range 5 {
-		if n := <-results; n < 2 {
-			t.Fatal("a run that had begun was shared with who asked later")
-		}
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	blocked := newGate(context.Background(), 0, func(context.Context) (int, error) { select {} })
-	if _, err := blocked.ask(ctx); !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
 	}
 }
 

@@ -92,6 +92,8 @@ type testNode struct {
 	level  uint32        // that its release knows; 0: the newest
 	ticks  int           // of the watchdog until a write counts as hung
 
+	replica bool
+
 	data      *storage.Dir
 	transport *transport.Transport
 	r         *Replica
@@ -265,7 +267,7 @@ func (n *testNode) open() error {
 	state := fsm.New(fsm.Options{Fatal: func(err error) { log.Error("fatal", "error", err) }})
 	n.opened = &testOpened{f: state}
 	id := NewIdentity(IdentityConfig{
-		Name: n.name, APIAddr: "http://" + n.name, PeerAddr: n.addr, Version: "test", Peers: n.peers,
+		Name: n.name, APIAddr: "http://" + n.name, PeerAddr: n.addr, Version: "test", Peers: n.peers, Replica: n.replica,
 		Dir: n.data, FSM: state, Level: n.level, KeyHash: sha256.Sum256(leaf.RawSubjectPublicKeyInfo),
 	})
 	n.transport, err = transport.New(transport.Config{

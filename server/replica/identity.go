@@ -20,7 +20,8 @@ type IdentityConfig struct {
 	Name              string
 	APIAddr, PeerAddr string
 	Version           string
-	Peers             []Peer // expected to form the cluster, this node included
+	Peers             []Peer // expected to form the cluster, this node included unless it is a replica
+	Replica           bool   // it wants no vote
 	Dir               *storage.Dir
 	FSM               *fsm.FSM
 	KeyHash           [32]byte // SHA-256 of this node's certificate's SubjectPublicKeyInfo; until Renewed
@@ -159,6 +160,14 @@ func (i *Identity) listHash() string {
 func (i *Identity) record() roster.Node {
 	return roster.Node{
 		Schema: 1, Name: i.cfg.Name, NodeID: i.cfg.Dir.NodeID(), KeyHash: i.key.Load()[:],
-		APIAddr: i.cfg.APIAddr, PeerAddr: i.cfg.PeerAddr, Version: i.cfg.Version, FeatureLevel: i.cfg.Level,
+		APIAddr: i.cfg.APIAddr, PeerAddr: i.cfg.PeerAddr, Version: i.cfg.Version, FeatureLevel: i.cfg.Level, Replica: i.cfg.Replica,
 	}
+}
+
+// joinMethod is the call by which this node asks for its record.
+func (i *Identity) joinMethod() string {
+	if i.cfg.Replica {
+		return methodFollow
+	}
+	return methodJoin
 }

@@ -48,7 +48,7 @@ func (r *Replica) leaseLeft() time.Duration {
 	if l == nil {
 		return 0
 	}
-	return max(0, l.sent+min(l.bound, r.cfg.Bound())-r.clock.Boot())
+	return max(0, l.sent+min(l.bound, r.cfg.Bound())-r.glance())
 }
 
 func (r *Replica) noLease() error {
@@ -125,7 +125,7 @@ func (r *Replica) keepLease() {
 	var seen condition
 	for {
 		interval := minPoll
-		p, err := r.polls.ask(r.ctx)
+		p, err := r.polls.Ask(r.ctx)
 		if err == nil {
 			err = r.settlePoll(p)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/server/replica/roster"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -30,6 +31,7 @@ type Member struct {
 	Applied      uint64 `cbor:"11,keyasint"`
 	Trouble      string `cbor:"12,keyasint,omitempty"` // why it is not healthy
 	Demoted      bool   `cbor:"13,keyasint,omitempty"` // an operator took its vote
+	Replica      bool   `cbor:"14,keyasint,omitempty"` // it is configured to have none
 }
 
 // Members lists the members by name, asking the leader; without one, what is known here, with only
@@ -63,7 +65,7 @@ func (r *Replica) membersSeen(g *leadership) []Member {
 		m := Member{
 			ID: string(s.ID), Name: string(s.Address), APIAddr: n.APIAddr, PeerAddr: n.PeerAddr, Version: n.Version,
 			FeatureLevel: n.FeatureLevel, Voter: s.Suffrage == raft.Voter, Leader: string(s.Address) == leader,
-			Demoted: n.Demoted,
+			Demoted: n.Demoted, Replica: n.Replica,
 		}
 		switch {
 		case m.ID == r.nodeID:
@@ -142,6 +144,12 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 	}
 	if err := roster.Admit(v, old, next.NodeID, next.KeyHash); err != nil {
 		return roster.Node{}, err
+	}
+	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
+		if old.NodeID != next.NodeID || old.Removed {
+			return roster.Node{}, rpc.Errorf(rpc.KindRefused, "replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
+		}
+		next.Replica = false // a member stays what it is until then; the level waits for the rest of its record
 	}
 	if old.NodeID != "" && old.NodeID != next.NodeID {
 		if !old.Removed && r.inContact(g, old.NodeID) {
@@ -242,7 +250,7 @@ type change struct {
 }
 
 // plan compares Raft's configuration with the records: removed names and incarnations that are not
-// the current one have to go, and who was demoted has no vote.
+// the current one have to go, and replicas and demoted nodes have no vote.
 func plan(servers []raft.Server, records map[string]roster.Node) (changes []change) {
 	for _, s := range servers {
 		n, known := records[string(s.Address)]
@@ -250,7 +258,7 @@ func plan(servers []raft.Server, records map[string]roster.Node) (changes []chan
 		case !known:
 		case n.Removed || n.NodeID != "" && n.NodeID != string(s.ID):
 			changes = append(changes, change{s, remove})
-		case n.Demoted && s.Suffrage == raft.Voter:
+		case n.Voteless() && s.Suffrage == raft.Voter:
 			changes = append(changes, change{s, demote})
 		}
 	}
@@ -378,7 +386,7 @@ func (r *Replica) promotions(g *leadership) (changes []change) {
 	defer g.mu.Unlock()
 	for _, s := range r.raft.Servers() {
 		c := g.members[string(s.ID)]
-		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Demoted || c == nil || c.report.Trouble != "" || now-c.last > r.timing.Contact {
+		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Voteless() || c == nil || c.report.Trouble != "" || now-c.last > r.timing.Contact {
 			continue
 		}
 		if now-c.since >= r.timing.Stable && c.report.Applied+promotionLag >= applied {

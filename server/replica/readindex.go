@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -10,70 +9,6 @@ import (
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
-
-// gate runs f for everyone who asks, one run at a time: a run is shared by those who joined before
-// it began, so its result is never older than the question. gap is the least time between the
-// beginnings of two runs.
-type gate[T any] struct {
-	ctx context.Context
-	gap time.Duration
-	f   func(ctx context.Context) (T, error)
-
-	mu      sync.Mutex
-	running bool     // guarded by mu
-	next    *shot[T] // guarded by mu: not begun; nil when nobody waits
-}
-
-// shot is one run; value and err are set when done is closed.
-type shot[T any] struct {
-	done  chan struct{}
-	value T
-	err   error
-}
-
-func newGate[T any](ctx context.Context, gap time.Duration, f func(context.Context) (T, error)) *gate[T] {
-	return &gate[T]{ctx: ctx, gap: gap, f: f}
-}
-
-// ask waits for the result of a run that began after the call.
-func (g *gate[T]) ask(ctx context.Context) (T, error) {
-	g.mu.Lock()
-	if g.next == nil {
-		g.next = &shot[T]{done: make(chan struct{})}
-	}
-	s := g.next
-	if !g.running {
-		g.running = true
-		go g.runAll()
-	}
-	g.mu.Unlock()
-	select {
-	case <-s.done:
-		return s.value, s.err
-	case <-ctx.Done():
-		var none T
-		return none, ctx.Err()
-	}
-}
-
-func (g *gate[T]) runAll() {
-	for {
-		g.mu.Lock()
-		s := g.next
-		g.next = nil
-		g.running = s != nil
-		g.mu.Unlock()
-		if s == nil {
-			return
-		}
-		begun := time.Now()
-		s.value, s.err = g.f(g.ctx)
-		close(s.done)
-		if rest := g.gap - time.Since(begun); rest > 0 && !transport.Pause(g.ctx, rest) {
-			continue // closing: those who still wait get the context's error from f
-		}
-	}
-}
 
 // round is one read index round of the leader: note what is committed, then have a majority say that
 // it has seen no later term.
@@ -195,7 +130,7 @@ func (r *Replica) servePoll(ctx context.Context, p transport.Peer, q pollRequest
 	}
 	g.note(p.NodeID, q, now, r.timing.Contact)
 	last := r.raft.LastIndex()
-	index, err := r.rounds.ask(ctx)
+	index, err := r.rounds.Ask(ctx)
 	if err != nil {
 		return pollAnswer{}, err
 	}
@@ -220,7 +155,7 @@ func (r *Replica) Confirm(ctx context.Context) error {
 	defer cancel()
 	last := error(r.noLeader())
 	for {
-		p, err := r.polls.ask(ctx)
+		p, err := r.polls.Ask(ctx)
 		if err == nil {
 			if err = r.waitView(ctx, p.Index); err == nil {
 				r.renew(p)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/platform"
 	"github.com/lockstep-kms/lockstep/server/replica/consensus"
 	"github.com/lockstep-kms/lockstep/server/replica/propose"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
@@ -25,6 +26,7 @@ type Replica struct {
 	nodeID    string
 	timing    Timing
 	clock     Clock
+	glance    func() time.Duration // clock.Boot or a little more, and cheap: every request asks twice
 	log       *slog.Logger
 	fsm       *fsm.FSM
 	transport *transport.Transport
@@ -38,8 +40,8 @@ type Replica struct {
 	closed sync.Once
 
 	leadership atomic.Pointer[leadership] // set while this node leads and has applied what was acknowledged before
-	rounds     *gate[uint64]              // the leader's read index rounds
-	polls      *gate[polled]              // this node's polls of the leader
+	rounds     *rpc.Shared[uint64]        // the leader's read index rounds
+	polls      *rpc.Shared[polled]        // this node's polls of the leader
 	waiters    atomic.Int64               // of Confirm
 	overflow   atomic.Uint64              // counts those that Confirm refused for want of a place
 
@@ -74,8 +76,11 @@ func Open(cfg Config) (*Replica, error) {
 	if cfg.Longest == nil {
 		cfg.Longest = cfg.Bound
 	}
+	glance := platform.RunningAtMost
 	if cfg.Clock == nil {
 		cfg.Clock = systemClock{}
+	} else {
+		glance = cfg.Clock.Boot
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -86,11 +91,11 @@ func Open(cfg Config) (*Replica, error) {
 	own := cfg.Identity.cfg
 	r := &Replica{
 		cfg: cfg, id: cfg.Identity, name: own.Name, nodeID: own.Dir.NodeID(), timing: cfg.Timing.withDefaults(),
-		clock: cfg.Clock, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
+		clock: cfg.Clock, glance: glance, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.rounds = newGate(r.ctx, 0, r.round)
-	r.polls = newGate(r.ctx, r.timing.PollGap, r.poll)
+	r.rounds = rpc.NewShared(r.ctx, 0, r.round)
+	r.polls = rpc.NewShared(r.ctx, r.timing.PollGap, r.poll)
 	r.proposer = propose.New(r.ctx, r.proposerConfig())
 	err := r.takeOver()
 	if err != nil {

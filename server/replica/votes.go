@@ -47,6 +47,9 @@ func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) 
 	if !ok || n.Removed {
 		return 0, errNoMember(q.Name)
 	}
+	if n.Replica && q.Vote {
+		return 0, rpc.Errorf(rpc.KindRefused, "node %s is a replica: restart it without the setting replica to give it a vote", q.Name)
+	}
 	event := "node.promoted"
 	if !q.Vote {
 		event = "node.demoted"

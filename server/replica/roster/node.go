@@ -17,7 +17,7 @@ import (
 // sealed node has to know its peers.
 //
 //	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
-//	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms}, ...], 13: demoted}
+//	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms}, ...], 13: demoted, 14: replica}
 type Node struct {
 	Schema       uint8     `cbor:"0,keyasint"`
 	Name         string    `cbor:"1,keyasint"`
@@ -31,6 +31,7 @@ type Node struct {
 	Allowed      bool      `cbor:"9,keyasint,omitempty"`  // may join once, whatever else the record says
 	Retired      []retired `cbor:"10,keyasint,omitempty"` // earlier incarnations, oldest first
 	Demoted      bool      `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
+	Replica      bool      `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
 }
 
 // retired is an incarnation that another one replaced.
@@ -60,8 +61,11 @@ func (n *Node) IsRetired(id string) bool {
 // Same reports whether two records say the same of a node that is in.
 func (n Node) Same(m Node) bool {
 	return n.NodeID == m.NodeID && bytes.Equal(n.KeyHash, m.KeyHash) && n.APIAddr == m.APIAddr && n.PeerAddr == m.PeerAddr &&
-		n.Version == m.Version && n.FeatureLevel == m.FeatureLevel && n.Removed == m.Removed && n.Allowed == m.Allowed
+		n.Version == m.Version && n.FeatureLevel == m.FeatureLevel && n.Removed == m.Removed && n.Allowed == m.Allowed && n.Replica == m.Replica
 }
+
+// Voteless reports whether the node is meant to have no vote.
+func (n Node) Voteless() bool { return n.Demoted || n.Replica }
 
 func decodeNode(body []byte) (Node, error) {
 	n, err := rpc.Decode[Node](body)

@@ -30,7 +30,8 @@ const defaultPort = 8200 // of the first node's API
 
 // options are the flags of 'lockstep dev'.
 type options struct {
-	nodes     int
+	nodes     int // with the replicas, once the options are checked
+	replicas  int
 	basePort  int
 	data      string
 	envFile   string
@@ -68,6 +69,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes, 1 to 7")
+	f.IntVar(&o.replicas, "replicas", 0, "number of further nodes that serve and have no vote, up to 50")
 	f.StringVar(&o.data, "data", "", "folder that keeps the cluster (default: a temporary one)")
 	f.StringVar(&o.envFile, "env-file", "", "write addresses, access key and shares to this file (mode 0600) when the cluster is ready")
 	f.StringVar(&o.accountID, "account-id", "000000000000", "12-digit id of the operator account")
@@ -96,15 +98,15 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 }
 
 func (o *options) check() error {
-	switch {
+	switch all := o.nodes + o.replicas; {
 	case o.nodes < 1 || o.nodes > 7:
 		return cli.Misuse("--nodes is between 1 and 7")
-	case o.basePort < 1024 || o.basePort+100+o.nodes > 65535:
-		return cli.Misuse("--base-port is between 1024 and %d", 65535-100-o.nodes)
-	case o.vault && o.basePort+200+o.nodes > 65535:
-		return cli.Misuse("with --vault, --base-port is between 1024 and %d", 65535-200-o.nodes)
-	case o.nodes > 100:
-		return cli.Misuse("--nodes would make API and peer ports meet")
+	case o.replicas < 0 || o.replicas > 50:
+		return cli.Misuse("--replicas is between 0 and 50")
+	case o.basePort < 1024 || o.basePort+100+all > 65535:
+		return cli.Misuse("--base-port is between 1024 and %d", 65535-100-all)
+	case o.vault && o.basePort+200+all > 65535:
+		return cli.Misuse("with --vault, --base-port is between 1024 and %d", 65535-200-all)
 	}
 	return nil
 }
@@ -114,6 +116,7 @@ func runDev(ctx context.Context, o options, out io.Writer) (err error) {
 	if err := o.check(); err != nil {
 		return err
 	}
+	o.nodes += o.replicas
 	begin := time.Now()
 	d, err := newCluster(o)
 	if err != nil {

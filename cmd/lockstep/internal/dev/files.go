@@ -54,6 +54,9 @@ dev: true
 		if d.o.vault {
 			text += "vault_listen: " + d.vaultAddr(i) + "\n"
 		}
+		if i >= d.o.nodes-d.o.replicas {
+			text += "replica: true\n"
+		}
 		if err := cli.WriteFile(n.config, []byte(text), 0o600); err != nil {
 			return err
 		}

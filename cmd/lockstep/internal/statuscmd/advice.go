@@ -120,7 +120,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 func (r *report) judgeMembers(members []kms.Member) *Bearing {
 	for _, m := range members {
 		switch {
-		case m.Voter:
+		case m.Voter, m.Replica:
 		case m.Demoted:
 			r.warn("no_vote", "%s has no vote: an operator took it", m.Name)
 		default:

@@ -1,0 +1,169 @@
+// Command replicas measures what more nodes cost: clusters of three voters and ever more replicas, all on this machine's loopback.
+//
+//	go run ./bench/replicas
+//	go run ./bench/replicas -nodes 3 -idle 1m
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/bench/lab"
+)
+
+const changes = 200 // for each figure
+
+func main() {
+	sizes := flag.String("nodes", "3,10,30", "sizes of the clusters")
+	idle := flag.Duration("idle", 20*time.Second, "how long an idle cluster is watched")
+	port := flag.Int("base-port", 28000, "API port of the first node")
+	flag.Parse()
+	lab.Main("replicas", "", func(ctx context.Context, dir string) error {
+		if err := lab.Build(ctx, dir, "cmd/lockstep"); err != nil {
+			return err
+		}
+		fmt.Println(lab.Environment())
+		for size := range strings.SplitSeq(*sizes, ",") {
+			n, err := strconv.Atoi(size)
+			if err != nil || n < 3 {
+				return fmt.Errorf("-nodes: %q is not a number of 3 or more", size)
+			}
+			fmt.Printf("\n%d nodes\n", n)
+			if err := measure(ctx, lab.DevOptions{Dir: dir, Kept: filepath.Join(dir, size), BasePort: *port, Replicas: n - 3}, *idle); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// subject is a cluster that is measured.
+type subject struct {
+	*lab.Cluster
+	leader, last lab.Node // last does not lead
+}
+
+func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
+	c, err := lab.StartDev(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	at, err := c.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	s := subject{c, c.Nodes[at], c.Others(at)[len(c.Nodes)-2]}
+	for _, way := range []struct {
+		name   string
+		change func(context.Context) error
+	}{{"acknowledged", s.create("none")}, {"seen everywhere", s.spread}, {"wait=all", s.create("all")}} {
+		var took []time.Duration
+		leader, last, err := s.cost(func() (err error) {
+			for len(took) < changes && err == nil {
+				begun := time.Now()
+				err = way.change(ctx)
+				took = append(took, time.Since(begun))
+			}
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("%s: %w", way.name, err)
+		}
+		fmt.Printf("  a change, %-16s %v; CPU of the leader %v, of another node %v\n", way.name, lab.Summarize(took), leader/changes, last/changes)
+	}
+	leader, last, err := s.cost(func() error { return pause(ctx, idle) })
+	if err != nil {
+		return err
+	}
+	fmt.Printf("  idle: the leader %.2f %% of a core, another node %.2f %%\n", 100*leader.Seconds()/idle.Seconds(), 100*last.Seconds()/idle.Seconds())
+	if now, err := c.Leader(ctx); err != nil || now != at {
+		return cmp.Or(err, errors.New("another node leads by now; run again"))
+	}
+	if o.Replicas == 0 {
+		return nil
+	}
+	return s.join(ctx, o.Kept)
+}
+
+// cost returns the processor time that the leader and the last node spend while f runs.
+func (s subject) cost(f func() error) (leader, last time.Duration, err error) {
+	read := func(n lab.Node) time.Duration {
+		spent, e := lab.CPUTime(n.PID)
+		err = errors.Join(err, e)
+		return spent
+	}
+	leader, last = read(s.leader), read(s.last)
+	if err := f(); err != nil {
+		return 0, 0, err
+	}
+	leader, last = read(s.leader)-leader, read(s.last)-last
+	return leader, last, err
+}
+
+func (s subject) create(wait string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return s.Call(ctx, http.MethodPost, s.leader.URL+"/v1/keys?wait="+wait, "{}", new(struct{}))
+	}
+}
+
+// spread makes a change and asks one node after the other until it has applied it.
+func (s subject) spread(ctx context.Context) error {
+	if err := s.create("none")(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	want, err := s.Health(ctx, s.leader)
+	for _, n := range s.Nodes {
+		for h := (lab.Health{}); err == nil && h.AppliedIndex < want.AppliedIndex; {
+			h, err = s.Health(ctx, n)
+		}
+	}
+	return err
+}
+
+// join empties the last replica and times its return while one client makes changes.
+func (s subject) join(ctx context.Context, kept string) error {
+	const contact = 6 * time.Second // the leader lets nobody replace a node that it has heard of lately
+	i := len(s.Nodes) - 1
+	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
+		return err
+	}
+	address, request, err := lab.NewRequest(s.leader.URL+"/v1/keys", "{}", s.Root().Header())
+	if err != nil {
+		return err
+	}
+	var loaded *lab.Result
+	var loading sync.WaitGroup
+	loading.Go(func() {
+		loaded, err = lab.Load{Address: address, Request: request, Status: http.StatusCreated, Connections: 1, Duration: 8 * time.Second}.Run()
+	})
+	begun := time.Now()
+	joined := s.Restart(ctx, i)
+	took := time.Since(begun)
+	loading.Wait()
+	if err := errors.Join(joined, err); err != nil {
+		return err
+	}
+	fmt.Printf("  an empty replica serves after %.1f s, beside %.0f changes a second, of which %d failed\n", took.Seconds(), loaded.PerSecond, loaded.Failed)
+	return nil
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}

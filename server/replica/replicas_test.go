@@ -1,0 +1,70 @@
+package replica
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/server/replica/rpc"
+)
+
+// ripe waits until a member has been in contact for so long that it would have been promoted.
+func (c *testCluster) ripe(n *testNode) {
+	c.t.Helper()
+	c.until("it serves, and is stable", func() bool {
+		g := c.leader().r.leadership.Load()
+		if g == nil || n.r.Lease() != nil {
+			return false
+		}
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		m := g.members[n.r.nodeID]
+		return m != nil && m.last-m.since > 2*n.timing.Stable
+	})
+}
+
+// The setting alone says whether a node votes, from the forming of the cluster on.
+func TestReplicaServesWithoutAVote(t *testing.T) {
+	c := newCluster(t, names(4)...)
+	n := c.nodes["node1"] // which would form the cluster
+	n.replica = true
+	c.start()
+	c.ripe(n)
+	if m := memberOf(t, c.leader(), n.name); m.Voter || !m.Replica {
+		t.Fatalf("%+v", m)
+	}
+	n.put("through the replica")
+	_, err := n.r.SetVote(t.Context(), n.name, true)
+	wantKind(t, err, rpc.KindRefused)
+	_, err = n.r.Lead(t.Context(), n.name)
+	wantKind(t, err, rpc.KindRefused)
+	for _, replica := range []bool{false, true} {
+		n.stop()
+		n.replica = replica
+		n.start()
+		c.until("its vote follows its setting", func() bool { return memberOf(t, c.leader(), n.name).Voter != replica })
+	}
+}
+
+// Before the level no record says replica, and a member that asks to be one does not hold the level back.
+func TestReplicasWaitForTheirLevel(t *testing.T) {
+	c, old := between(t)
+	late := c.add("node4")
+	late.replica, late.peers = true, old.peers
+	if _, err := c.leader().r.Allow(t.Context(), late.name); err != nil {
+		t.Fatal(err)
+	}
+	late.start()
+	c.until("it is told why it waits", func() bool {
+		why := late.r.seeking.Load()
+		return why != nil && strings.Contains(*why, "replicas need level 2")
+	})
+	old.stop()
+	old.level, old.replica = 0, true
+	old.start()
+	c.until("the level is taken", func() bool {
+		_, err := c.leader().r.TakeLevel(t.Context())
+		return err == nil
+	})
+	c.ripe(late)
+	c.until("neither votes", func() bool { return len(c.leader().r.raft.Voters()) == 2 })
+}

@@ -1,0 +1,48 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+)
+
+// A run is shared only by those who asked before it began.
+func TestShared(t *testing.T) { synctest.Test(t, testShared) }
+
+func testShared(t *testing.T) {
+	begin, runs := make(chan struct{}), 0
+	g := NewShared(context.Background(), 0, func(context.Context) (int, error) {
+		runs++
+		n := runs
+		<-begin
+		return n, nil
+	})
+	results := make(chan int, 8)
+	ask := func() {
+		n, _ := g.Ask(context.Background())
+		results <- n
+	}
+	go ask()
+	synctest.Wait()
+	for range 5 {
+		go ask()
+	}
+	synctest.Wait()
+	begin <- struct{}{}
+	if n := <-results; n != 1 {
+		t.Fatalf("the first asker got run %d", n)
+	}
+	close(begin)
+	for range 5 {
+		if n := <-results; n < 2 {
+			t.Fatal("a run that had begun was shared with who asked later")
+		}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	blocked := NewShared(context.Background(), 0, func(context.Context) (int, error) { <-t.Context().Done(); return 0, nil })
+	if _, err := blocked.Ask(ctx); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+}
