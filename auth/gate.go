@@ -12,6 +12,7 @@ type Query struct {
 	Principal *Principal
 	Operation *kms.Operation
 	Action    string // the policy action when one operation needs several; "" means Operation.Action
+	Door      string // that the request came through
 
 	Resource        string // the ARN that is acted on, or * for none
 	ResourceAccount string // the account that Resource belongs to
@@ -86,6 +87,7 @@ func (d *Decision) PolicyID() string {
 //     gives nothing that they do not have.
 //   - A session that a user or root got so calls nothing of IAM, and of STS only what asks for roles.
 //     https://docs.aws.amazon.com/STS/latest/APIReference/API_GetSessionToken.html
+//     One that was made by signing in to the console may, at the console and nowhere else.
 //   - lockstep:* actions, which are all that acts on the cluster and what lets LookupEvents see other accounts, are for the
 //     operator account only.
 //   - Everything else, and within the operator account those too, is as the policies say, see policy.Evaluate.
@@ -116,7 +118,7 @@ func Decide(q *Query) Decision {
 	switch {
 	case op == kms.OpGetSessionToken:
 		d.Reason = ReasonNotOneself
-	case p.Session != nil && p.Session.OfKey != "" && beyondOwnSession(service, action):
+	case p.Session != nil && p.Session.OfKey != "" && beyondOwnSession(service, action) && !(q.Door == kms.ConsoleDoor && p.Session.Issuer == kms.ConsoleDoor):
 		d.Reason = ReasonOwnSession
 	case own != (op.Resource == kms.ResourceCluster) && !readsAudit:
 		d.Reason = ReasonNoRule

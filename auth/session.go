@@ -30,7 +30,7 @@ type Session struct {
 	Tags        map[string]string `cbor:"10,keyasint,omitempty"`
 	Policy      string            `cbor:"11,keyasint,omitempty"` // session policy
 	PolicyARNs  []string          `cbor:"12,keyasint,omitempty"` // managed policies as session policies
-	Issuer      string            `cbor:"13,keyasint,omitempty"` // ARN of who assumed the role
+	Issuer      string            `cbor:"13,keyasint,omitempty"` // ARN of who assumed the role; with OfKey, kms.ConsoleDoor or ""
 	Federated   string            `cbor:"14,keyasint,omitempty"` // of a web identity: the provider's ARN
 	Subject     string            `cbor:"15,keyasint,omitempty"` // of a web identity
 	Certificate bool              `cbor:"16,keyasint,omitempty"` // never in a token: the session is a certificate's, for one request

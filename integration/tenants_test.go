@@ -192,6 +192,10 @@ func tries() map[*kms.Operation][]try {
 			_, err := cl.ListKeys(ctx, &kms.ListRequest{Marker: of.keyMarker})
 			return err
 		}}},
+		kms.OpSearchKeys: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
+			_, err := cl.SearchKeys(ctx, &kms.SearchKeysRequest{Marker: of.keyMarker})
+			return err
+		}}},
 		kms.OpGetResources: {{"its marker", func(ctx context.Context, _ *tenant, cl *client.Client, of *things) error {
 			_, err := cl.GetResources(ctx, &kms.GetResourcesRequest{PaginationToken: of.keyMarker})
 			return err
@@ -319,6 +323,10 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 		},
 		kms.OpRekey: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.Rekey(ctx, &kms.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"share"}})
+			return err
+		},
+		kms.OpGetClusterStatus: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.GetClusterStatus(ctx)
 			return err
 		},
 		kms.OpDestructionStatus: func(ctx context.Context, cl *client.Client) error {

@@ -135,6 +135,8 @@ type (
 		Operations        []UseEntry `json:"operations"` // the last use by each operation, latest first
 		RecentCallers     []UseEntry `json:"recent_callers"`
 		SilentNodes       int        `json:"silent_nodes"` // nodes that did not answer: at most their last hour of uses is missing
+
+		UsesByDay []DayUses `json:"uses_by_day,omitempty"` // of the last 30 days, oldest first, without those that had none
 	}
 
 	// GetKeyPolicyAnswer carries the policy document.

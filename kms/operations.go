@@ -185,6 +185,9 @@ var (
 	OpListAliases = op[ListAliasesRequest, ListAliasesAnswer](Operation{
 		Name: "ListAliases", Action: "kms:ListAliases", Source: sourceKMS, Resource: ResourceAccount})
 
+	// OpSearchKeys is a listing of keys, and needs no right of its own: it shows of each key what the caller may ask for anyway.
+	OpSearchKeys = op[SearchKeysRequest, SearchKeysAnswer](Operation{
+		Name: "SearchKeys", Action: "kms:ListKeys", Source: sourceKMS, Resource: ResourceAccount})
 	OpGetResources = op[GetResourcesRequest, GetResourcesAnswer](Operation{
 		Name: "GetResources", Action: "tag:GetResources", Source: sourceTagging, Resource: ResourceAccount})
 
@@ -242,6 +245,8 @@ var (
 		Name: "RekeyFinish", Action: "lockstep:RekeyFinish", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpRekeyCancel = op[Empty, Empty](Operation{
 		Name: "RekeyCancel", Action: "lockstep:RekeyCancel", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
+	OpGetClusterStatus = op[Empty, ClusterStatusAnswer](Operation{
+		Name: "GetClusterStatus", Action: "lockstep:GetClusterStatus", Source: sourceLockstep, Resource: ResourceCluster})
 	OpDestructionStatus = op[DestructionStatusRequest, DestructionStatusAnswer](Operation{
 		Name: "DestructionStatus", Action: "lockstep:DestructionStatus", Source: sourceLockstep, Resource: ResourceCluster})
 	OpGetAutoUnseal = op[Empty, AutoUnsealAnswer](Operation{
@@ -276,11 +281,11 @@ var keyOperations = []*Operation{
 	OpSign, OpVerify, OpGenerateMac, OpVerifyMac, OpGetPublicKey, OpDeriveSharedSecret, OpEncapsulate, OpDecapsulate, OpGenerateRandom,
 	OpCreateAlias, OpUpdateAlias, OpDeleteAlias, OpListAliases,
 	OpCreateCustomKeyStore, OpUpdateCustomKeyStore, OpDeleteCustomKeyStore, OpDescribeCustomKeyStores, OpConnectCustomKeyStore, OpDisconnectCustomKeyStore,
-	OpGetResources, OpGetCallerIdentity,
+	OpSearchKeys, OpGetResources, OpGetCallerIdentity,
 	OpCreateAccount, OpListAccounts, OpDisableAccount,
 	OpGetSetting, OpPutSetting, OpLookupEvents, OpGetAuditCheckpoint, OpReadMembers, OpAllowMember, OpRemoveMember,
 	OpPromoteMember, OpDemoteMember, OpTransferLeadership,
-	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus,
+	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
 	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,
 }
 

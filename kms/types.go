@@ -253,11 +253,12 @@ type KeyUse struct {
 
 // Usage has the latest uses of a key: the last use by each operation and by each of the latest callers.
 type Usage struct {
-	Schema     uint8    `cbor:"0,keyasint"` // 1
-	Scope      Scope    `cbor:"1,keyasint"`
-	KeyID      string   `cbor:"2,keyasint"`
-	Operations []KeyUse `cbor:"3,keyasint,omitempty"` // by name
-	Callers    []KeyUse `cbor:"4,keyasint,omitempty"` // latest first, at most MaxCallers
+	Schema     uint8      `cbor:"0,keyasint"` // 1
+	Scope      Scope      `cbor:"1,keyasint"`
+	KeyID      string     `cbor:"2,keyasint"`
+	Operations []KeyUse   `cbor:"3,keyasint,omitempty"` // by name
+	Callers    []KeyUse   `cbor:"4,keyasint,omitempty"` // latest first, at most MaxCallers
+	Days       []UseCount `cbor:"5,keyasint,omitempty"` // latest first; see level.UseCounts
 }
 
 // MaxCallers is how many callers a key's usage remembers.

@@ -16,6 +16,7 @@ var Table = []*Feature{
 	AccountAliases,
 	MinVersions,
 	AutoUnseal,
+	UseCounts,
 	Secrets,
 	MovedKeys,
 }
@@ -52,6 +53,9 @@ var (
 
 	// MovedKeys remember how Vault used their material.
 	MovedKeys = &Feature{Name: "Keys moved from Vault", Level: 2, Fields: []string{"kms.Material.Vault", "kms.VaultForm.Cipher", "kms.VaultForm.KDF"}}
+
+	// UseCounts are stored with the last uses of a key.
+	UseCounts = &Feature{Name: "Uses of keys by day", Level: 2, Fields: []string{"kms.Usage.Days", "kms.UseCount.Day", "kms.UseCount.Counter", "kms.UseCount.Uses"}}
 
 	// AccountAliases are stored with the account.
 	AccountAliases = &Feature{Name: "Aliases of accounts", Level: 2, Fields: []string{"kms.Account.Alias"}}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 )
 
 const (
@@ -25,4 +26,10 @@ func (m *Metrics) Handler(logger *slog.Logger) http.Handler {
 		Timeout:             scrapeTimeout,
 		EnableOpenMetrics:   true,
 	})
+}
+
+// Gather returns what a scrape would get.
+func (m *Metrics) Gather() []*dto.MetricFamily {
+	families, _ := m.registry.Gather() // what can be told of an unwell node is told
+	return families
 }

@@ -45,6 +45,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server/logs"
 	"github.com/lockstep-kms/lockstep/server/replica"
 	"github.com/lockstep-kms/lockstep/server/snapshots"
+	"github.com/lockstep-kms/lockstep/status"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -143,7 +144,8 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	if seams.Clock != nil {
 		now = seams.Clock.Wall
 	}
-	svc := service.New(gate.Config{Catalog: n.catalog, Replica: replicaOf{n.replica}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
+	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
+	svc := service.New(gate.Config{Watch: watch, Catalog: n.catalog, Replica: replicaOf{n.replica}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
 		Backoff: limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}), OIDC: oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")}), LoopbackIssuers: cfg.Dev,
 		Quota:     limit.NewQuota(limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}),
 		Partition: cfg.Partition, Regions: cfg.Regions, Node: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})
@@ -166,6 +168,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		return s, err
 	}
 	s.openWatch()
+	s.background("counts of the last hour", watch.Run)
 	return s, nil
 }
 

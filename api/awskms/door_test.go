@@ -75,7 +75,7 @@ func refused(t *testing.T, w *httptest.ResponseRecorder) refusal {
 }
 
 // ours are operations of AWS's name space that AWS KMS does not have.
-var ours = []*kms.Operation{kms.OpWhoCan}
+var ours = []*kms.Operation{kms.OpSearchKeys, kms.OpWhoCan}
 
 func TestEveryOperationIsServed(t *testing.T) {
 	served := map[*kms.Operation]bool{}

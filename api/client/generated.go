@@ -108,6 +108,11 @@ func (c *Client) ListKeys(ctx context.Context, r *kms.ListRequest, opts ...Optio
 	return do[kms.ListKeysAnswer](ctx, c, c.routes["ListKeys"][0], r, opts)
 }
 
+// SearchKeys returns one page of the keys that match.
+func (c *Client) SearchKeys(ctx context.Context, r *kms.SearchKeysRequest, opts ...Option) (*kms.SearchKeysAnswer, error) {
+	return do[kms.SearchKeysAnswer](ctx, c, c.routes["SearchKeys"][0], r, opts)
+}
+
 // DescribeKey describes a key.
 func (c *Client) DescribeKey(ctx context.Context, r *kms.DescribeKeyRequest, opts ...Option) (*kms.KeyAnswer, error) {
 	return do[kms.KeyAnswer](ctx, c, c.routes["DescribeKey"][0], r, opts)
@@ -411,6 +416,11 @@ func (c *Client) RekeyCancel(ctx context.Context, opts ...Option) error {
 // DestructionStatus says, node by node, where sealed material of deleted keys may be left.
 func (c *Client) DestructionStatus(ctx context.Context, r *kms.DestructionStatusRequest, opts ...Option) (*kms.DestructionStatusAnswer, error) {
 	return do[kms.DestructionStatusAnswer](ctx, c, c.routes["DestructionStatus"][0], r, opts)
+}
+
+// GetClusterStatus says how every node is, what needs doing, and what was asked in the last hour.
+func (c *Client) GetClusterStatus(ctx context.Context, opts ...Option) (*kms.ClusterStatusAnswer, error) {
+	return do[kms.ClusterStatusAnswer](ctx, c, c.routes["GetClusterStatus"][0], nil, opts)
 }
 
 // GetAutoUnseal lists the keys of providers that unseal nodes beside the key shares.

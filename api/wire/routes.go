@@ -73,6 +73,7 @@ func keyRoutes() []Route {
 	return []Route{
 		of(kms.OpCreateKey, "POST", "/v1/keys", "Creates a key."),
 		of(kms.OpListKeys, "GET", "/v1/keys", "Lists the keys of the account and region.", "Returns one page of keys."),
+		of(kms.OpSearchKeys, "GET", "/v1/search-keys", "Finds keys by words in their aliases, description, tags or id.", "Returns one page of the keys that match."),
 		of(kms.OpDescribeKey, "GET", "/v1/keys/{key}", "Describes a key."),
 		of(kms.OpGetKeyLastUsage, "GET", "/v1/keys/{key}/get-key-last-usage", "Says when, how and by whom a key was last used."),
 		of(kms.OpEnableKey, "POST", "/v1/keys/{key}/enable", "Enables a key."),
@@ -159,6 +160,7 @@ func clusterRoutes() []Route {
 		of(kms.OpRekeyFinish, "POST", "/v1/sys/rekey/finish", "Has the new key shares take over, with a threshold of them; the ones before unseal nothing any more."),
 		of(kms.OpRekeyCancel, "DELETE", "/v1/sys/rekey", "Drops the new key shares; the present ones stay valid."),
 		of(kms.OpDestructionStatus, "GET", "/v1/sys/destruction", "Says, node by node, where sealed material of deleted keys may be left."),
+		of(kms.OpGetClusterStatus, "GET", "/v1/sys/status", "Says how every node is, what needs doing, and what was asked in the last hour."),
 		of(kms.OpGetAutoUnseal, "GET", "/v1/sys/auto-unseal", "Lists the keys of providers that unseal nodes beside the key shares."),
 		of(kms.OpAddAutoUnseal, "POST", "/v1/sys/auto-unseal", "Has the provider of this node keep a key that unseals the cluster, with a threshold of the key shares."),
 		of(kms.OpRemoveAutoUnseal, "POST", "/v1/sys/auto-unseal/remove", "Has a key of a provider unseal no more."),

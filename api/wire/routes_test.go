@@ -62,6 +62,8 @@ var named = map[*kms.Operation][]string{
 	kms.OpRekeyFinish:         {"POST /v1/sys/rekey/finish"},
 	kms.OpRekeyCancel:         {"DELETE /v1/sys/rekey"},
 	kms.OpDestructionStatus:   {"GET /v1/sys/destruction"},
+	kms.OpGetClusterStatus:    {"GET /v1/sys/status"},
+	kms.OpSearchKeys:          {"GET /v1/search-keys"},
 	kms.OpGetAutoUnseal:       {"GET /v1/sys/auto-unseal"},
 	kms.OpAddAutoUnseal:       {"POST /v1/sys/auto-unseal"},
 	kms.OpRemoveAutoUnseal:    {"POST /v1/sys/auto-unseal/remove"},

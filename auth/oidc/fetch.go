@@ -42,29 +42,43 @@ func (v *Verifier) fetch(ctx context.Context, k sourceKey) ([]key, time.Duration
 	return keys, fresh, nil
 }
 
-func (v *Verifier) fetchKeys(ctx context.Context, k sourceKey) ([]key, time.Duration, error) {
+// discover returns the issuer's discovery document, and a client for what it names, whose connections the caller closes.
+func (v *Verifier) discover(ctx context.Context, p *pace, k sourceKey) (_ *http.Client, _ map[string]any, err error) {
 	roots, err := parseRoots(k.ca)
 	if err != nil {
-		return nil, 0, fmt.Errorf("oidc: the CA %w", err)
+		return nil, nil, fmt.Errorf("oidc: the CA %w", err)
 	}
-	if err := v.pace.wait(ctx, k.owner, k.issuer); err != nil {
-		return nil, 0, err
+	if err := p.wait(ctx, k.owner, k.issuer); err != nil {
+		return nil, nil, err
 	}
 	client := &http.Client{Transport: v.transport(roots), CheckRedirect: v.checkRedirect}
-	defer client.CloseIdleConnections()
+	defer func() {
+		if err != nil {
+			client.CloseIdleConnections()
+		}
+	}()
 
 	body, _, err := v.get(ctx, client, strings.TrimSuffix(k.issuer, "/")+discoveryPath)
 	if err != nil {
-		return nil, 0, err
+		return nil, nil, err
 	}
 	document, err := parseObject(body)
 	if err != nil {
-		return nil, 0, fmt.Errorf("oidc: the discovery document: %w", err)
+		return nil, nil, fmt.Errorf("oidc: the discovery document: %w", err)
 	}
 	// Who can put a document on some path of a host must not answer for another issuer there.
 	if document["issuer"] != k.issuer {
-		return nil, 0, errors.New("oidc: the discovery document is of another issuer")
+		return nil, nil, errors.New("oidc: the discovery document is of another issuer")
 	}
+	return client, document, nil
+}
+
+func (v *Verifier) fetchKeys(ctx context.Context, k sourceKey) ([]key, time.Duration, error) {
+	client, document, err := v.discover(ctx, &v.pace, k)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer client.CloseIdleConnections()
 	address, _ := document["jwks_uri"].(string)
 	body, header, err := v.get(ctx, client, address)
 	if err != nil {

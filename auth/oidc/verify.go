@@ -46,6 +46,7 @@ type Verifier struct {
 	transport         func(*x509.CertPool) http.RoundTripper
 	reach             Reach
 	pace              pace
+	signIns           pace // of its own: strangers begin sign-ins, and must not hold up the fetching of keys
 	allowLoopbackHTTP bool
 	log               *slog.Logger
 	timeout           time.Duration // of one fetch
@@ -60,6 +61,7 @@ func New(c Config) *Verifier {
 	v := &Verifier{
 		now:               c.Now,
 		transport:         c.Transport,
+		signIns:           pace{free: map[string]time.Time{}},
 		reach:             c.Reach,
 		pace:              pace{free: map[string]time.Time{}},
 		allowLoopbackHTTP: c.AllowLoopbackHTTP,

@@ -24,9 +24,9 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/rest"
 	"github.com/lockstep-kms/lockstep/api/sys"
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/status"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -141,8 +141,10 @@ var answers = map[*kms.Operation]any{
 	kms.OpRekeyStatus:        &kms.RekeyStatusAnswer{Threshold: 3, Shares: 5},
 	kms.OpRekeyProve: &kms.RekeyStatusAnswer{Threshold: 3, Shares: 5, Pending: &kms.PendingRekey{RekeyID: "0a0b", CreatedAt: testTime, Threshold: 2, Shares: 3,
 		Proven: []int{1}, Missing: []int{2, 3}}},
-	kms.OpRekeyFinish: &kms.RekeyFinishAnswer{RekeyID: "0a0b", Threshold: 2, Shares: 3, Missing: []int{3}, Missed: []string{"node-2"}},
-	kms.OpRekeyCancel: &kms.Empty{},
+	kms.OpRekeyFinish:      &kms.RekeyFinishAnswer{RekeyID: "0a0b", Threshold: 2, Shares: 3, Missing: []int{3}, Missed: []string{"node-2"}},
+	kms.OpRekeyCancel:      &kms.Empty{},
+	kms.OpSearchKeys:       &kms.SearchKeysAnswer{Keys: []kms.FoundKey{{ARN: testARN, Aliases: []string{"alias/pay"}}}},
+	kms.OpGetClusterStatus: &kms.ClusterStatusAnswer{Minutes: []kms.Minute{{Requests: 7, Refused: 1}, {Requests: 5, Failed: 2}}},
 	kms.OpDestructionStatus: &kms.DestructionStatusAnswer{
 		Keys: []kms.DeletedKey{{ARN: testARN, DeletedAt: testTime, Keyring: kms.KeyringReplaced, KeyringUntil: &testTime,
 			Left: []kms.LeftCopy{{Node: "node-0", Copy: kms.CopyLog}, {Node: "node-0", Copy: kms.CopyBackups, Until: &testTime}}}},
@@ -498,7 +500,7 @@ func TestHealthAndStatus(t *testing.T) {
 	}
 	code, stdout, _ = lockstep(t, all, "", "operator", "status", "-o", "json")
 	var got struct {
-		Nodes []statuscmd.Node `json:"nodes"`
+		Nodes []status.Node `json:"nodes"`
 	}
 	if err := json.Unmarshal([]byte(stdout), &got); code != 0 || err != nil || len(got.Nodes) != 3 || got.Nodes[2].Error == "" || !got.Nodes[1].SealStatus.Sealed {
 		t.Errorf("%d %s %v", code, stdout, err)

@@ -13,8 +13,10 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/auditcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 func (a commands) doctor() *cobra.Command {
@@ -54,7 +56,7 @@ Exit status 1 if it finds a problem.`,
 }
 
 func (a commands) diagnose(ctx context.Context, dir, config, token string) (*statuscmd.Diagnosis, error) {
-	d := &statuscmd.Diagnosis{Findings: []statuscmd.Finding{}, Hidden: []string{}}
+	d := &statuscmd.Diagnosis{Findings: []kms.Finding{}, Hidden: []string{}}
 	switch {
 	case dir != "" && config != "":
 		return nil, cli.Misuse("--config names the data directory: leave out --data-dir")
@@ -71,7 +73,7 @@ func (a commands) diagnose(ctx context.Context, dir, config, token string) (*sta
 }
 
 func found(d *statuscmd.Diagnosis, check, text string) {
-	d.Findings = append(d.Findings, statuscmd.Finding{Check: check, Text: text, Advice: statuscmd.Advice[check]})
+	d.Findings = append(d.Findings, kms.Finding{Check: check, Text: text, Advice: status.Advice[check]})
 }
 
 // examineData looks at the data directory of a stopped node.
@@ -81,10 +83,10 @@ func examineData(d *statuscmd.Diagnosis, dir string) error {
 		return err
 	}
 	for _, p := range r.Problems {
-		d.Findings = append(d.Findings, statuscmd.Finding{Check: "data", Text: p, Advice: offline.DamageAdvice})
+		d.Findings = append(d.Findings, kms.Finding{Check: "data", Text: p, Advice: offline.DamageAdvice})
 	}
 	free, size, err := offline.Space(dir)
-	if err == nil && statuscmd.LowSpace(float64(free), float64(size)) {
+	if err == nil && status.LowSpace(float64(free), float64(size)) {
 		found(d, "space", fmt.Sprintf("%.1f GB are free for the data directory", float64(free)/1e9))
 	}
 	return err

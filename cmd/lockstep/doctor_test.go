@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 var quoted = regexp.MustCompile(`'lockstep ([^']+)'`)
 
 // Every command that the doctor tells people to type is one, with those flags and arguments.
 func TestAdviceCanBeTyped(t *testing.T) {
-	seen, all := 0, maps.Clone(statuscmd.Advice)
+	seen, all := 0, maps.Clone(status.Advice)
 	for _, end := range destructionEnds {
 		all["destruction, "+end.what] = end.advice
 	}
@@ -45,7 +45,7 @@ func TestReasonsHaveAdvice(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n\n")
 	reasons := regexp.MustCompile("(?m)^\\| `(\\w+)` \\|").FindAllStringSubmatch(table, -1)
 	for _, r := range reasons {
-		if statuscmd.Advice[r[1]] == "" {
+		if status.Advice[r[1]] == "" {
 			t.Errorf("%s has no advice", r[1])
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 func (a commands) operatorMembers() *cobra.Command {
@@ -207,7 +207,7 @@ func takeVote[Request any](ctx context.Context, a commands, name, verb, done str
 		if err != nil { // who may remove members may be forbidden to read them
 			return ""
 		}
-		return statuscmd.Bears(answer.Members, without).String() + "\n"
+		return status.Bears(answer.Members, without).String() + "\n"
 	}
 	if !yes && a.Asks() {
 		without := bearing(name)

@@ -21,6 +21,7 @@ type use struct {
 	// recent has the latest uses by a hash of operation and caller. It is read and written without a lock, and
 	// only saves work: what is not found there is looked at below.
 	recent [16]atomic.Pointer[kms.KeyUse]
+	days   dayCounts
 
 	mu         sync.Mutex
 	operations map[string]*kms.KeyUse // guarded by mu: the last use by operation
@@ -32,13 +33,14 @@ type use struct {
 var useSeed = maphash.MakeSeed()
 
 // NoteUse notes a successful use of the key. It costs next to nothing when the caller did the same within the
-// last second, and then changes nothing.
+// last second, and then is only counted.
 func (k *Key) NoteUse(operation string, at int64, principalARN, requestID string, eventID [16]byte) {
 	u := k.handles.use.Load()
 	if u == nil {
 		k.handles.use.CompareAndSwap(nil, &use{operations: map[string]*kms.KeyUse{}, callers: map[string]*kms.KeyUse{}})
 		u = k.handles.use.Load()
 	}
+	u.days.add(kms.DayOf(at))
 	place := (maphash.String(useSeed, principalARN) ^ maphash.String(useSeed, operation)) % uint64(len(u.recent))
 	for i := range uint64(2) { // two uses that meet do not drive each other out
 		one := u.recent[place^i].Load()
@@ -123,6 +125,7 @@ func MergeUsage(a, b kms.Usage) kms.Usage {
 	m.Callers = latest(func(one *kms.KeyUse) string { return one.Principal }, a.Callers, b.Callers)
 	slices.SortFunc(m.Callers, func(x, y kms.KeyUse) int { return compareUses(&x, &y) })
 	m.Callers = m.Callers[:min(len(m.Callers), kms.MaxCallers)]
+	m.Days = mergeCounts(a.Days, b.Days)
 	return m
 }
 

@@ -108,6 +108,7 @@ var shapes = map[string]*Shape{
 	"Attestation":   {Least: 1, Most: 262144, Secret: true},
 	"KeyPolicyName": {Least: 1, Most: 128, Pattern: pattern(`[\w]+`)},
 	"Description":   {Most: 8192},
+	"Search":        {Most: 256},
 	"Principal":     {Least: 1, Most: 256, Pattern: pattern(`^[\w+=,.@:/-]+$`)},
 	"GrantName": {Least: 1, Most: 256, Pattern: keyName,
 		Says: "satisfy regular expression pattern: ^[a-zA-Z0-9:/_-]+$ and have length less than or equal to 256"},

@@ -29,11 +29,13 @@ func Bind(t *gate.Table) {
 	l.bind(t.Uses)
 	t.Answers[questionKeys] = gate.Answering(takeKeys)
 	t.Answers[questionCopies] = gate.Answering(answerCopies)
+	t.Answers[questionStatus] = gate.Answering(answerStatus)
 	t.Answers[questionEvents] = gate.Answering(l.answerMember)
 }
 
 func clusterUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpReadMembers] = gate.Acting(gate.Unchecked, readMembers)
+	all[kms.OpGetClusterStatus] = gate.Acting(gate.Unchecked, clusterStatus)
 	all[kms.OpAllowMember] = gate.Acting(gate.Unchecked, allowMember)
 	all[kms.OpRemoveMember] = gate.Acting(gate.Unchecked, removeMember)
 	all[kms.OpPromoteMember] = gate.Acting(gate.Unchecked, promoteMember)

@@ -77,6 +77,14 @@ type Trail interface {
 	Search(ctx context.Context, q index.Query) (index.Page, error)
 }
 
+// Watch knows how this node is, and judges the cluster.
+type Watch interface {
+	// Report returns what this node says of itself, for the Judge of any node.
+	Report() ([]byte, error)
+	// Judge says how the cluster is, by the reports of the members that gave one.
+	Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer
+}
+
 // Observer is told what the service does, for metrics. It is called on the way of every request, so it costs next to nothing and
 // does not wait.
 type Observer interface {
@@ -98,7 +106,7 @@ func (unobserved) Used(*kms.Operation, kms.KeySpec, string)                {}
 func (unobserved) PendingDeletion(string)                                  {}
 func (unobserved) Scheduled(string, kms.Code)                              {}
 
-// Config makes a Gate. Catalog, Replica, Cluster, Authenticator and Audit are required.
+// Config makes a Gate. Catalog, Replica, Cluster, Watch, Authenticator and Audit are required.
 type Config struct {
 	Catalog       *catalog.Catalog
 	Replica       Replica
@@ -118,6 +126,7 @@ type Config struct {
 	Quota   *limit.Quota   // bounds the requests of each identity; nil does not
 
 	Observer Observer // nil: nobody
+	Watch    Watch    // for GetClusterStatus
 
 	OIDC            *oidc.Verifier // of web identities; nil takes none
 	LoopbackIssuers bool           // issuers may be reached over HTTP on loopback

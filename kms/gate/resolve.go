@@ -206,7 +206,7 @@ func (r *Request) Judge(q *auth.Query, f Facts) (policy.Effect, error) {
 	if q.Action == "" {
 		q.Action = r.Op.Action
 	}
-	q.Principal, q.Operation = r.Principal, r.Op
+	q.Principal, q.Operation, q.Door = r.Principal, r.Op, r.Call.Door
 	f.Request, f.Action = r, q.Action
 	if f.Of == nil {
 		f.Of = r.use

@@ -36,9 +36,11 @@ const (
 )
 
 func sessionUses(all map[*kms.Operation]*gate.Use) {
-	l := &logins{gate.NewTurns(64, 8)}
+	l := &logins{gate.NewTurns(64, 8), gate.NewTurns(64, 8)}
 	all[kms.OpAssumeRole] = gate.Reading(gate.Unchecked, assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
 	all[kms.OpAssumeRoleWithWebIdentity] = gate.Reading(gate.Unchecked, l.assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Reading(gate.Unchecked, l.finishSignIn, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements)))
+	all[kms.OpBeginSignIn] = gate.Reading(gate.Unchecked, l.beginSignIn)
 	all[kms.OpGetSessionToken] = gate.Reading(gate.Unchecked, getSessionToken, gate.Lasting, gate.Tells(tokenElements))
 }
 
@@ -72,7 +74,10 @@ func credentialElements(id string, until time.Time) audit.Pair {
 }
 
 // logins are web identities that are being verified: an issuer that is slow must not take every place, nor one account all.
-type logins struct{ gate.Turns }
+type logins struct {
+	gate.Turns
+	browsers gate.Turns // that wait for an identity provider
+}
 
 // wanted is what a session is asked to be.
 type wanted struct {
@@ -293,7 +298,11 @@ func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error
 	if r.Principal.Type == kms.TypeRoot {
 		seconds = min(seconds, maxRootOwn) // as at AWS, which refuses nothing here
 	}
-	return credentials(r, &auth.Session{OfKey: r.Principal.AccessKeyID}, r.Principal.Account, seconds, 0)
+	s := &auth.Session{OfKey: r.Principal.AccessKeyID}
+	if r.Call.Door == kms.ConsoleDoor {
+		s.Issuer = kms.ConsoleDoor
+	}
+	return credentials(r, s, r.Principal.Account, seconds, 0)
 }
 
 // assumeRole takes a token of an issuer that the role's account trusts in place of an identity. Until its

@@ -56,6 +56,7 @@ func keyUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpDescribeKey] = gate.Reading(gate.Unchecked, DescribeKey, Makes("kms:DescribeKey"))
 	all[kms.OpGetKeyLastUsage] = gate.Reading(gate.Unchecked, lastUsage)
 	all[kms.OpListKeys] = gate.Reading(gate.Unchecked, listKeys)
+	all[kms.OpSearchKeys] = gate.Reading(checkSearchKeys, searchKeys)
 	all[kms.OpEnableKey] = gate.Changing(gate.Unchecked, setState(kms.StateEnabled, "key.enabled"), replayKey)
 	all[kms.OpDisableKey] = gate.Changing(gate.Unchecked, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Knows(trailingDays))
 	all[kms.OpUpdateKeyDescription] = gate.Changing(gate.Unchecked, updateDescription, replayKey)

@@ -197,7 +197,11 @@ func showsTags(r *gate.Request, k *catalog.Key) (bool, error) {
 	if len(k.Tags) == 0 {
 		return false, nil
 	}
-	err := r.AllowKey(k, kms.OpListResourceTags.Action, "", nil)
+	return permitted(r.AllowKey(k, kms.OpListResourceTags.Action, "", nil))
+}
+
+// permitted takes a refusal for a no, so that a listing leaves out what is refused.
+func permitted(err error) (bool, error) {
 	if code := kms.CodeOf(err); code == kms.CodeAccessDenied || code == kms.CodeLimitExceeded {
 		return false, nil
 	}

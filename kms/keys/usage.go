@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/level"
 )
 
 // Each node remembers in memory when and by whom its keys were used, and writes what it knows into the
@@ -18,7 +19,7 @@ import (
 // does not open says nothing; the next write mends it. Uses were noted by this node's clock: none is later than log
 // time, so that one clock that is ahead does not outlast all later uses.
 func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
-	u := k.Used()
+	u := usedHere(k)
 	noLater(&u, r.LogNow())
 	written, _, err := r.View.Usage(k)
 	if kms.CodeOf(err) == kms.CodeSealed {
@@ -31,6 +32,30 @@ func knownUsage(r *gate.Request, k *catalog.Key) (kms.Usage, error) {
 		return u, nil
 	}
 	return catalog.MergeUsage(*written, u), nil
+}
+
+// usedHere is what this node remembers of a key's use.
+func usedHere(k *catalog.Key) kms.Usage {
+	u := k.Used()
+	u.Days = k.UseCounts()
+	return u
+}
+
+// recentCounts leaves out the days that are over for too long, and those that only a wrong clock has seen.
+func recentCounts(r *gate.Request, all []kms.UseCount) []kms.UseCount {
+	today := kms.DayOf(r.LogNow())
+	return slices.DeleteFunc(slices.Clone(all), func(c kms.UseCount) bool { return c.Day <= today-kms.CountedDays || c.Day > today+1 })
+}
+
+// usesByDay adds up what was counted of each day, oldest first.
+func usesByDay(counts []kms.UseCount) (days []kms.DayUses) {
+	for _, c := range slices.Backward(counts) {
+		if day := c.Date(); len(days) == 0 || days[len(days)-1].Day != day {
+			days = append(days, kms.DayUses{Day: day})
+		}
+		days[len(days)-1].Uses += c.Uses
+	}
+	return days
 }
 
 // noLater moves uses that are later than a time to it.
@@ -63,6 +88,9 @@ func clusterUsage(r *gate.Request, k *catalog.Key) (u kms.Usage, silent int, err
 func writeUsage(r *gate.Request, c *gate.Change, k *catalog.Key, u kms.Usage) error {
 	if len(u.Operations) == 0 {
 		return nil
+	}
+	if u.Days = recentCounts(r, u.Days); r.View.Allow(level.UseCounts) != nil {
+		u.Days = nil // the nodes remember them
 	}
 	ref := r.View.IDs().Usage(k.Scope, k.ID)
 	c.Guard(r.View.Guard(ref))
@@ -102,7 +130,8 @@ func lastUsage(r *gate.Request, _ *kms.KeyRequest) (any, error) {
 	}
 	created := kms.Time(k.Created)
 	return &kms.KeyLastUsageAnswer{KeyID: k.ARN, KeyCreationDate: created, TrackingStartDate: created, LastUse: lastUse(r, u),
-		Operations: useEntries(r, u.Operations), RecentCallers: useEntries(r, u.Callers), SilentNodes: silent}, nil
+		Operations: useEntries(r, u.Operations), RecentCallers: useEntries(r, u.Callers), SilentNodes: silent,
+		UsesByDay: usesByDay(recentCounts(r, u.Days))}, nil
 }
 
 const questionUsage = 1
@@ -121,7 +150,7 @@ func answerUsage(_ context.Context, _ *gate.Gate, v *catalog.View, q *usageQuest
 	}
 	switch k, err := v.Key(q.Scope, raw); {
 	case err == nil:
-		return k.Used(), nil
+		return usedHere(k), nil
 	case !errors.Is(err, catalog.ErrNotFound): // one that has not come here yet was not used here
 		return nil, err
 	}

@@ -362,7 +362,7 @@ func ways(op *kms.Operation) (all []way) {
 		}
 	}
 	switch {
-	case op.Source == kms.OpEncrypt.Source && op != kms.OpWhoCan, op == kms.OpGetResources:
+	case op.Source == kms.OpEncrypt.Source && op != kms.OpWhoCan && op != kms.OpSearchKeys, op == kms.OpGetResources:
 		all = append(all, jsonWay(op))
 	case op.Source == kms.OpAssumeRole.Source:
 		all = append(all, queryWay("sts"))

@@ -129,6 +129,7 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpRevokeGrant:  {prepare: granted, request: func(s *topic) any { return &kms.RevokeGrantRequest{KeyID: s.name, GrantID: s.grantID} }},
 	kms.OpRetireGrant:  {prepare: granted, request: func(s *topic) any { return &kms.RetireGrantRequest{KeyID: s.name, GrantID: s.grantID} }},
 	kms.OpGetResources: {request: func(*topic) any { return &kms.GetResourcesRequest{} }},
+	kms.OpSearchKeys:   {request: func(*topic) any { return &kms.SearchKeysRequest{} }},
 	kms.OpListRetirableGrants: {request: func(*topic) any {
 		return &kms.ListRetirableGrantsRequest{RetiringPrincipal: "arn:aws:iam::" + aliceID + ":root"}
 	}},
@@ -214,6 +215,7 @@ var keyRights = map[*kms.Operation]right{
 	}},
 	kms.OpRekeyStatus:       {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpDestructionStatus: {request: func(*topic) any { return &kms.DestructionStatusRequest{} }},
+	kms.OpGetClusterStatus:  {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpRekeyProve: {request: func(*topic) any {
 		return &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},

@@ -299,7 +299,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				continue
 			}
 			switch op {
-			case kms.OpCreateKey, kms.OpUpdateSecret, kms.OpListKeys, kms.OpGenerateRandom, kms.OpGetCallerIdentity, kms.OpGetSessionToken, kms.OpListRetirableGrants, kms.OpGetResources, kms.OpDescribeCustomKeyStores:
+			case kms.OpCreateKey, kms.OpUpdateSecret, kms.OpListKeys, kms.OpGenerateRandom, kms.OpGetCallerIdentity, kms.OpGetSessionToken, kms.OpListRetirableGrants, kms.OpGetResources, kms.OpSearchKeys, kms.OpDescribeCustomKeyStores:
 				want(t, op.Name, err, "")
 				if text := fmt.Sprintf("%+v", answer); strings.Contains(text, theirs.id) || strings.Contains(text, aliceID) {
 					t.Errorf("%s shows the other tenant: %s", op.Name, text)

@@ -20,8 +20,11 @@ import (
 	"testing"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
+
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/auth"
@@ -36,6 +39,7 @@ import (
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 // Operator is the account that a Cluster begins with.
@@ -263,7 +267,7 @@ func (c *Cluster) Node(o Options) *Node {
 	if o.Trail == nil {
 		o.Trail = &trail{node: n}
 	}
-	n.Service = service.New(gate.Config{
+	n.Service = service.New(gate.Config{Watch: wellWatch(o.Name),
 		Catalog: n.Catalog, Replica: replica{n}, Cluster: members{n}, Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"}, OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
 		Regions: o.Regions, Node: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
@@ -489,3 +493,9 @@ func (t *trail) Search(ctx context.Context, q index.Query) (index.Page, error) {
 
 // ErrFault is an error for faults that need one.
 var ErrFault = errors.New("servicetest: a fault was asked for")
+
+// wellWatch is that of a node that is well.
+func wellWatch(name string) *status.Watch {
+	health := wire.HealthAnswer{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true}
+	return status.NewWatch(func() wire.HealthAnswer { return health }, func() []*dto.MetricFamily { return nil }, time.Now)
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/auth/vocabulary"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -40,7 +41,7 @@ Statements that have no Sid are counted from 0.`,
 	f.StringArrayVar(&context, "context", nil, "condition key as NAME=VALUE; repeatable, also for another value of the same key")
 	_ = cmd.MarkFlagRequired("principal")
 	_ = cmd.MarkFlagRequired("action")
-	cli.Complete(cmd, "action", actions())
+	cli.Complete(cmd, "action", vocabulary.Actions())
 	return cli.Command(a.App, cmd, cli.Answering(kms.OpSimulatePrincipalPolicy, (*client.Client).SimulatePrincipalPolicy), r, func([]string) (err error) {
 		r.Context, err = conditions(context)
 		return err

@@ -4,13 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/auth/vocabulary"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // problem is what lint says about one place of a file.
@@ -75,53 +74,8 @@ func examine(file string, kind policy.Kind, text string) (problems []problem, wr
 		return []problem{{file, syntax.Line, syntax.Column, "error", syntax.Message}}, true
 	}
 	problems = []problem{}
-	for _, w := range policy.Lint(document, vocabulary()) {
+	for _, w := range policy.Lint(document, vocabulary.All()) {
 		problems = append(problems, problem{file, w.Line, w.Column, "warning", w.Message})
 	}
 	return problems, false
-}
-
-// vocabulary has all that policies can allow here. Re-encryption is two actions, and passing session tags is one
-// without an operation of its own.
-func vocabulary() *policy.Vocabulary {
-	v := &policy.Vocabulary{Actions: []policy.Action{{Name: "kms:ReEncryptFrom", On: []string{policy.OnKeys}}, {Name: "sts:TagSession"}},
-		Words: map[string][]string{
-			"kms:keyspec": words(kms.KeySpecs), "kms:customermasterkeyspec": words(kms.KeySpecs), "kms:datakeypairspec": words(kms.DataKeyPairSpecs),
-			"kms:keyusage": words(kms.KeyUsages), "kms:customermasterkeyusage": words(kms.KeyUsages), "kms:keyorigin": words(kms.Origins),
-			"kms:encryptionalgorithm": words(kms.EncryptionAlgorithms), "kms:signingalgorithm": words(kms.SigningAlgorithms),
-			"kms:macalgorithm": words(kms.MacAlgorithms), "kms:keyagreementalgorithm": words(kms.KeyAgreementAlgorithms),
-			"kms:messagetype": words(kms.MessageTypes), "kms:grantoperations": words(kms.GrantOperations),
-			"kms:expirationmodel": words(kms.ExpirationModels), "kms:wrappingalgorithm": words(kms.WrappingAlgorithms),
-			"kms:wrappingkeyspec": words(kms.WrappingKeySpecs),
-		}}
-	for _, op := range kms.Operations {
-		action := policy.Action{Name: op.Action}
-		switch op.Resource {
-		case kms.ResourceKey:
-			action.On = []string{policy.OnKeys}
-		case kms.ResourceAlias:
-			action.On = []string{policy.OnAliases, policy.OnKeys}
-		case kms.ResourceAccount:
-			action.On = []string{policy.OnNothing}
-		}
-		v.Actions = append(v.Actions, action)
-	}
-	return v
-}
-
-// actions are the names of all that policies can allow here.
-func actions() []string {
-	var all []string
-	for _, action := range vocabulary().Actions {
-		all = append(all, action.Name)
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-func words[T ~string](all []T) (list []string) {
-	for _, one := range all {
-		list = append(list, string(one))
-	}
-	return list
 }

@@ -28,7 +28,7 @@ func Commands(a *cli.App) []*cobra.Command {
 
 func (a commands) key() *cobra.Command {
 	return cli.Group("key", "Create and manage keys", cli.KeyHelp,
-		a.create(), a.list(),
+		a.create(), a.list(), a.search(),
 		a.oneKey("describe", "Describe a key", cli.Answering(kms.OpDescribeKey, describeOne)),
 		a.lastUsage(), a.updateDescription(),
 		a.oneKey("enable", "Enable a key", cli.Answering(kms.OpEnableKey, (*client.Client).EnableKey)),
@@ -155,6 +155,9 @@ disabled or deleted it.
 					cli.Row(w, "LAST USE", "none")
 				} else {
 					cli.Row(w, "LAST USE", use(u.LastUse))
+				}
+				for _, d := range u.UsesByDay {
+					cli.Row(w, "USES", fmt.Sprintf("%s %d", d.Day, d.Uses))
 				}
 				for i := range u.Operations {
 					cli.Row(w, "OPERATION", use(&u.Operations[i]))

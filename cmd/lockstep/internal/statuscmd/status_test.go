@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 var testNow = time.Unix(1_800_000_000, 0)
@@ -64,23 +65,23 @@ lockstep_keys{key_spec="SYMMETRIC_DEFAULT",key_state="Enabled"} 3
 lockstep_keys{key_spec="SYMMETRIC_DEFAULT",key_state="Disabled"} 1
 `
 
-func wellNode(name string) Node {
-	return Node{Addr: "http://" + name, Health: &client.Health{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true, Leader: true, Version: "v1"},
+func wellNode(name string) status.Node {
+	return status.Node{Addr: "http://" + name, Health: &client.Health{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true, Leader: true, Version: "v1"},
 		SealStatus: &client.SealStatus{Initialized: true, Threshold: 3}}
 }
 
-func judged(t *testing.T, text string, change func(*Node)) *report {
+func judged(t *testing.T, text string, change func(*status.Node)) *status.Report {
 	t.Helper()
-	n := &reported{Node: wellNode("node-0")}
+	n := &status.Reported{Node: wellNode("node-0")}
 	if text != "" {
-		n.sample = mustParse(t, text, testNow)
-		n.Metrics = tell(n.sample)
+		n.Sample = mustParse(t, text, testNow)
+		n.Metrics = status.Tell(n.Sample)
 	}
 	if change != nil {
 		change(&n.Node)
 	}
-	r := &report{Nodes: []*reported{n}, Warnings: []string{}}
-	r.judge(testNow)
+	r := &status.Report{Nodes: []*status.Reported{n}, Warnings: []string{}}
+	r.Judge(testNow)
 	return r
 }
 
@@ -91,20 +92,20 @@ func TestWarnings(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		old, new string
-		change   func(*Node)
+		change   func(*status.Node)
 		want     string
 	}{
-		"no answer":      {change: func(n *Node) { n.Health, n.Error = nil, "refused" }, want: "http://node-0 does not answer: refused"},
-		"sealed":         {change: func(n *Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
-		"reason":         {change: func(n *Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
-		"warned":         {change: func(n *Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
-		"warned once":    {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *Node) { n.Health.Warning = "the peer certificate ends" }, "node-0: the peer certificate ends"},
-		"no changes":     {change: func(n *Node) { n.Health.CanWrite = false }, want: "no node takes changes"},
-		"no backup":      {change: func(n *Node) { n.Health.Backup = &kms.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
-		"backup fails":   {change: func(n *Node) { n.Health.Backup = &kms.BackupAnswer{OverdueSeconds: 7200, Failure: "no space"} }, want: "node-0: the last backup failed: no space"},
-		"provider":       {change: func(n *Node) { n.Health.AutoUnseal = kms.AutoUnsealFailing }, want: "node-0 cannot unseal by itself: its provider fails"},
-		"cycle":          {change: func(n *Node) { n.Health.AutoUnseal = kms.AutoUnsealCycle }, want: "node-0 is unsealed by a cluster that this one unseals"},
-		"provider's key": {change: func(n *Node) { n.Health.AutoUnseal = kms.AutoUnsealMissing }, want: "node-0 cannot unseal by itself: the cluster has no key of its provider"},
+		"no answer":      {change: func(n *status.Node) { n.Health, n.Error = nil, "refused" }, want: "http://node-0 does not answer: refused"},
+		"sealed":         {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
+		"reason":         {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
+		"warned":         {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
+		"warned once":    {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) { n.Health.Warning = "the peer certificate ends" }, "node-0: the peer certificate ends"},
+		"no changes":     {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node takes changes"},
+		"no backup":      {change: func(n *status.Node) { n.Health.Backup = &kms.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
+		"backup fails":   {change: func(n *status.Node) { n.Health.Backup = &kms.BackupAnswer{OverdueSeconds: 7200, Failure: "no space"} }, want: "node-0: the last backup failed: no space"},
+		"provider":       {change: func(n *status.Node) { n.Health.AutoUnseal = kms.AutoUnsealFailing }, want: "node-0 cannot unseal by itself: its provider fails"},
+		"cycle":          {change: func(n *status.Node) { n.Health.AutoUnseal = kms.AutoUnsealCycle }, want: "node-0 is unsealed by a cluster that this one unseals"},
+		"provider's key": {change: func(n *status.Node) { n.Health.AutoUnseal = kms.AutoUnsealMissing }, want: "node-0 cannot unseal by itself: the cluster has no key of its provider"},
 		"members":        {"lockstep_members 1", "lockstep_members 2", nil, "node-0 hears of 1 of 2 members only"},
 		"lease":          {"seconds 59.5", "seconds 29", nil, "node-0 stops serving cryptography in 29 s"},
 		"sink":           {`healthy{sink="file"} 1`, `healthy{sink="file"} 0`, nil, "the audit sink file takes no records"},
@@ -121,7 +122,7 @@ func TestWarnings(t *testing.T) {
 		if tt.old != "" && !strings.Contains(wellText, tt.old) {
 			t.Fatalf("%s: %q is not there", name, tt.old)
 		}
-		for _, f := range r.findings {
+		for _, f := range r.Findings {
 			if f.Advice == "" || strings.Contains(f.Advice, "{}") {
 				t.Errorf("%s: what is to be done about %q? %q", name, f.Text, f.Advice)
 			}
@@ -142,8 +143,8 @@ func TestDaysLeft(t *testing.T) {
 		strings.NewReplacer("+Inf", "NaN", `"data"} 1e6`, `"data"} NaN`).Replace(wellText): "-",
 		strings.ReplaceAll(wellText, "lockstep_disk_remaining", "lockstep_other"):          "-",
 	} {
-		told := tell(mustParse(t, text, testNow))
-		if got := told.daysLeft(); got != want {
+		told := status.Tell(mustParse(t, text, testNow))
+		if got := told.DaysLeft(); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 		if _, err := json.Marshal(told); err != nil {
@@ -153,13 +154,13 @@ func TestDaysLeft(t *testing.T) {
 }
 
 func TestWarningsOfManyNodes(t *testing.T) {
-	r := &report{}
+	r := &status.Report{}
 	for _, name := range []string{"node-0", "node-1"} {
-		r.Nodes = append(r.Nodes, &reported{Node: wellNode(name)})
+		r.Nodes = append(r.Nodes, &status.Reported{Node: wellNode(name)})
 	}
 	r.Nodes[1].Health.Version = "v2"
 	r.Nodes[0].Health.AppliedIndex, r.Nodes[1].Health.AppliedIndex = 5000, 3999
-	r.judge(testNow)
+	r.Judge(testNow)
 	want := []string{"node-1 is 1001 entries behind", "more than one node says that it leads: node-0, node-1", "the nodes have different versions: v1, v2"}
 	if !slices.Equal(r.Warnings, want) {
 		t.Errorf("%q", r.Warnings)
@@ -186,11 +187,11 @@ func TestUnknownLag(t *testing.T) {
 	n := wellNode("node-0")
 	n.Health.LagSeconds, n.Health.Warning = -1, "waits for node-2"
 	var b bytes.Buffer
-	Table(&b, []Node{n})
+	Table(&b, []status.Node{n})
 	if !strings.HasSuffix(b.String(), "\nnode-0: waits for node-2\n") {
 		t.Errorf("%s", b.String())
 	}
-	(&report{Nodes: []*reported{{Node: n}}}).table(&b)
+	reportTable(&b, (&status.Report{Nodes: []*status.Reported{{Node: n}}}))
 	if strings.Contains(b.String(), "1.0s") || strings.Count(b.String(), "\t-\t") < 2 {
 		t.Errorf("%s", b.String())
 	}
@@ -198,10 +199,10 @@ func TestUnknownLag(t *testing.T) {
 
 func TestStatusTable(t *testing.T) {
 	var b bytes.Buffer
-	judged(t, wellText, func(n *Node) {
+	reportTable(&b, judged(t, wellText, func(n *status.Node) {
 		n.Health.Level = &kms.LevelAnswer{Taken: 1, Next: 2, Due: &testNow, Reason: "time", GoingBack: "is possible"}
 		n.Health.AutoUnseal = kms.AutoUnsealReady
-	}).table(&b)
+	}))
 	for _, want := range []string{"LEVEL\t1\nNEXT LEVEL\t2\nTAKEN FROM\t2", "Z\nREASON\ttime\nGOING BACK\tis possible\n", "serves cryptography and takes changes", "LEADER\tnode-0", "6 (1 Disabled, 5 Enabled)", "AUTO-UNSEAL\tready on 1 of 1 nodes\n", "REKEY\t7 records are still to be sealed anew\n", "node-0\thttp://node-0\tunsealed\tyes\tyes\tyes\t59.5s\t0.0s\t0\tok\t12 days\tv1"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q lacks %q", b.String(), want)
@@ -211,7 +212,7 @@ func TestStatusTable(t *testing.T) {
 		t.Errorf("%s", b.String())
 	}
 	b.Reset()
-	judged(t, "", func(n *Node) { n.Health.CanServeCrypto, n.Health.CanWrite = false, false }).table(&b)
+	reportTable(&b, judged(t, "", func(n *status.Node) { n.Health.CanServeCrypto, n.Health.CanWrite = false, false }))
 	if !strings.Contains(b.String(), "serves no cryptography") || !strings.Contains(b.String(), "metrics_token") {
 		t.Errorf("%s", b.String())
 	}
@@ -219,20 +220,20 @@ func TestStatusTable(t *testing.T) {
 
 // The newest backup of all nodes is shown.
 func TestNewestBackup(t *testing.T) {
-	r := &report{}
+	r := &status.Report{}
 	for _, hours := range []time.Duration{0, 3, 2, 5} {
 		b := &kms.BackupAnswer{Bytes: int64(hours) * 1e6}
 		if at := testNow.Add(-hours * time.Hour).UTC(); hours > 0 {
 			b.Made = &at
 		}
-		n := &reported{Node: wellNode("node-0")}
+		n := &status.Reported{Node: wellNode("node-0")}
 		n.Health.Backup = b
 		r.Nodes = append(r.Nodes, n)
 	}
 	if got := shownBackup(r.Backup, testNow); got != "none by schedule" {
 		t.Errorf("%s", got)
 	}
-	r.judge(testNow)
+	r.Judge(testNow)
 	if got := shownBackup(r.Backup, testNow); got != "2027-01-15T06:00:00Z (2h0m0s ago), 2.0 MB" {
 		t.Errorf("%s", got)
 	}
@@ -244,20 +245,46 @@ func TestBears(t *testing.T) {
 	}
 	five := []kms.Member{member("a", true, true), member("b", true, true), member("c", true, true), member("d", true, true), member("e", true, true), member("f", false, true)}
 	three := []kms.Member{member("a", true, true), member("b", true, true), member("c", true, false)}
-	for want, b := range map[string]Bearing{
-		"5 nodes vote: 2 nodes may fail.":                                        Bears(five, ""),
-		"4 nodes vote: 1 node may fail.":                                         Bears(five, "a"),
-		"3 nodes vote, 2 of them healthy: no node may fail.":                     Bears(three, ""),
-		"2 nodes vote, 1 of them healthy: no majority, so nobody takes changes.": Bears(three, "a"),
-		"1 node votes: no node may fail.":                                        Bears(three[:1], ""),
+	for want, b := range map[string]status.Bearing{
+		"5 nodes vote: 2 nodes may fail.":                                        status.Bears(five, ""),
+		"4 nodes vote: 1 node may fail.":                                         status.Bears(five, "a"),
+		"3 nodes vote, 2 of them healthy: no node may fail.":                     status.Bears(three, ""),
+		"2 nodes vote, 1 of them healthy: no majority, so nobody takes changes.": status.Bears(three, "a"),
+		"1 node votes: no node may fail.":                                        status.Bears(three[:1], ""),
 	} {
 		if b.String() != want {
 			t.Errorf("%q, want %q", b, want)
 		}
 	}
-	r := &report{}
-	r.judgeMembers([]kms.Member{member("a", true, true), member("b", false, true), {Name: "c", Demoted: true}})
-	if want := []string{"b has no vote yet", "c has no vote: an operator took it", "1 node votes: no node may fail"}; !slices.Equal(r.Warnings, want) || !strings.HasSuffix(r.findings[1].Advice, "'lockstep operator promote c'") {
-		t.Errorf("%+v", r.findings)
+	r := &status.Report{}
+	r.JudgeMembers([]kms.Member{member("a", true, true), member("b", false, true), {Name: "c", Demoted: true}})
+	if want := []string{"b has no vote yet", "c has no vote: an operator took it", "1 node votes: no node may fail"}; !slices.Equal(r.Warnings, want) || !strings.HasSuffix(r.Findings[1].Advice, "'lockstep operator promote c'") {
+		t.Errorf("%+v", r.Findings)
 	}
+}
+
+func mustParse(t testing.TB, text string, at time.Time) *status.Sample {
+	t.Helper()
+	s, err := status.Parse([]byte(text), at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// Whatever a node answers, it is read or refused.
+func FuzzSample(f *testing.F) {
+	f.Add([]byte("lockstep_sealed 1\n"), []byte("lockstep_sealed 0\n"))
+	f.Add([]byte(wellText), []byte(wellText))
+	f.Add([]byte("# TYPE lockstep_request_duration_seconds histogram\nlockstep_request_duration_seconds_bucket{le=\"NaN\"} NaN\n"), []byte("lockstep_lag_seconds -Inf\n"))
+	f.Fuzz(func(t *testing.T, one, two []byte) {
+		before, err := status.Parse(one, time.Unix(1, 0))
+		now, err2 := status.Parse(two, time.Unix(2, 0))
+		if err != nil || err2 != nil {
+			return
+		}
+		compare([]reading{{"a", before, nil}}, []reading{{"a", now, nil}})
+		n := &status.Reported{Node: wellNode("node-0"), Metrics: status.Tell(now), Sample: now}
+		(&status.Report{Nodes: []*status.Reported{n}}).Judge(time.Unix(2, 0))
+	})
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 // commands makes the commands of this package.
@@ -36,21 +37,13 @@ func (c *commands) tokenFlag(cmd *cobra.Command) *cobra.Command {
 	return c.ClientFlags(cmd)
 }
 
-// Node is what an address says of its node without asking who wants to know.
-type Node struct {
-	Addr       string             `json:"addr"`
-	Error      string             `json:"error,omitempty"`
-	Health     *client.Health     `json:"health,omitempty"`
-	SealStatus *client.SealStatus `json:"seal_status,omitempty"`
-}
-
 // Ask asks every address of the command line, all at a time.
-func Ask(ctx context.Context, a *cli.App) ([]Node, error) {
-	return everywhere(a, func(c *client.Client, addr string) Node { return askOne(ctx, c, addr) })
+func Ask(ctx context.Context, a *cli.App) ([]status.Node, error) {
+	return everywhere(a, func(c *client.Client, addr string) status.Node { return askOne(ctx, c, addr) })
 }
 
-func askOne(ctx context.Context, c *client.Client, addr string) Node {
-	n := Node{Addr: addr}
+func askOne(ctx context.Context, c *client.Client, addr string) status.Node {
+	n := status.Node{Addr: addr}
 	health, err := c.Health(ctx)
 	if err == nil {
 		n.SealStatus, err = c.SealStatus(ctx)
@@ -81,25 +74,12 @@ func everywhere[T any](a *cli.App, ask func(c *client.Client, addr string) T) ([
 }
 
 // sampled asks an address for its metrics.
-func (c *commands) sampled(ctx context.Context, to *client.Client) (*sample, error) {
+func (c *commands) sampled(ctx context.Context, to *client.Client) (*status.Sample, error) {
 	text, err := to.Metrics(ctx, c.Given(c.token, "LOCKSTEP_METRICS_TOKEN", ""))
 	if err != nil {
 		return nil, err
 	}
-	return parse(text, time.Now())
-}
-
-// State is what to say of a node in a word or two.
-func (n *Node) State() string {
-	switch h := n.Health; {
-	case h == nil:
-		return "no answer"
-	case !h.Initialized:
-		return "not initialized"
-	case h.Sealed:
-		return fmt.Sprintf("sealed (%d/%d)", n.SealStatus.Progress, n.SealStatus.Threshold)
-	}
-	return "unsealed"
+	return status.Parse(text, time.Now())
 }
 
 // lag is the age of a node's view, where it knows that.
@@ -111,7 +91,7 @@ func lag(h *client.Health) string {
 }
 
 // Table shows what nodes say of themselves.
-func Table(w io.Writer, all []Node) {
+func Table(w io.Writer, all []status.Node) {
 	cli.Row(w, "ADDRESS", "NAME", "STATE", "LEADS", "CRYPTO", "WRITES", "INDEX", "LAG", "FIPS", "VERSION", "REASON")
 	for _, n := range all {
 		h := n.Health

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 const (
@@ -55,7 +56,7 @@ metrics_token, except on development nodes.`,
 // reading is what one address answered.
 type reading struct {
 	addr   string
-	sample *sample
+	sample *status.Sample
 	err    error
 }
 
@@ -159,8 +160,8 @@ const (
 func compare(before, now []reading) activity {
 	a := activity{Operations: []doneWith{}}
 	for i := range now {
-		if s := now[i].sample; s != nil && s.at.After(a.Time) {
-			a.Time = s.at
+		if s := now[i].sample; s != nil && s.At.After(a.Time) {
+			a.Time = s.At
 		}
 		a.Nodes = append(a.Nodes, did(before[i], now[i]))
 	}
@@ -175,10 +176,10 @@ func did(before, now reading) doing {
 		d.Error = cli.OneLine(now.err)
 		return d
 	}
-	s.each("lockstep_build_info", func(m *dto.Metric) { d.Name = label(m, "node") })
+	s.Each("lockstep_build_info", func(m *dto.Metric) { d.Name = status.Label(m, "node") })
 	d.State = stateOf(s)
 	known := func(name string, labels ...string) *float64 {
-		if v, ok := s.value(name, labels...); ok {
+		if v, ok := s.Value(name, labels...); ok {
 			return &v
 		}
 		return nil
@@ -186,26 +187,26 @@ func did(before, now reading) doing {
 	d.Lag, d.Lease, d.Audit = known("lockstep_lag_seconds"), known("lockstep_lease_remaining_seconds"), known("lockstep_audit_queue_records")
 	d.Inside = known("lockstep_queue_depth", "queue", "serving")
 	old := before.sample
-	if old == nil || !s.at.After(old.at) {
+	if old == nil || !s.At.After(old.At) {
 		return d
 	}
-	a := func(count func(*sample) float64) *float64 {
-		v := increase(count(old), count(s)) / s.at.Sub(old.at).Seconds()
+	a := func(count func(*status.Sample) float64) *float64 {
+		v := status.Increase(count(old), count(s)) / s.At.Sub(old.At).Seconds()
 		return &v
 	}
-	d.Requests = a(func(s *sample) float64 { return s.sum(requestsTotal) })
-	d.Errors = a(func(s *sample) float64 { return s.sum(requestsTotal) - s.sum(requestsTotal, "outcome", "ok") })
-	d.Failures = a(func(s *sample) float64 {
-		return s.sum(requestsTotal, "outcome", "internal") + s.sum(requestsTotal, "outcome", "unavailable") + s.sum(requestsTotal, "outcome", "outcome_unknown")
+	d.Requests = a(func(s *status.Sample) float64 { return s.Sum(requestsTotal) })
+	d.Errors = a(func(s *status.Sample) float64 { return s.Sum(requestsTotal) - s.Sum(requestsTotal, "outcome", "ok") })
+	d.Failures = a(func(s *status.Sample) float64 {
+		return s.Sum(requestsTotal, "outcome", "internal") + s.Sum(requestsTotal, "outcome", "unavailable") + s.Sum(requestsTotal, "outcome", "outcome_unknown")
 	})
-	d.CPU = a(func(s *sample) float64 { return s.sum("process_cpu_seconds_total") })
-	d.P50, d.P99 = quantiles(grown(old.buckets(requestsTook, "outcome", "ok"), s.buckets(requestsTook, "outcome", "ok")))
+	d.CPU = a(func(s *status.Sample) float64 { return s.Sum("process_cpu_seconds_total") })
+	d.P50, d.P99 = quantiles(status.Grown(old.Buckets(requestsTook, "outcome", "ok"), s.Buckets(requestsTook, "outcome", "ok")))
 	return d
 }
 
 func quantiles(counts map[float64]float64) (p50, p99 *float64) {
 	of := func(q float64) *float64 {
-		if v, ok := quantile(q, counts); ok {
+		if v, ok := status.Quantile(q, counts); ok {
 			return &v
 		}
 		return nil
@@ -213,8 +214,8 @@ func quantiles(counts map[float64]float64) (p50, p99 *float64) {
 	return of(.5), of(.99)
 }
 
-func stateOf(s *sample) string {
-	is := func(name string) bool { return s.sum(name) == 1 }
+func stateOf(s *status.Sample) string {
+	is := func(name string) bool { return s.Sum(name) == 1 }
 	switch {
 	case !is("lockstep_initialized"):
 		return "not initialized"
@@ -235,13 +236,13 @@ func operations(before, now []reading) []doneWith {
 	rates := map[string]float64{}
 	for i := range now {
 		old, s := before[i].sample, now[i].sample
-		if old == nil || s == nil || !s.at.After(old.at) {
+		if old == nil || s == nil || !s.At.After(old.At) {
 			continue
 		}
 		seen := map[string]bool{}
-		s.each(requestsTotal, func(m *dto.Metric) { seen[label(m, "operation")] = true })
+		s.Each(requestsTotal, func(m *dto.Metric) { seen[status.Label(m, "operation")] = true })
 		for name := range seen {
-			rates[name] += increase(old.sum(requestsTotal, "operation", name), s.sum(requestsTotal, "operation", name)) / s.at.Sub(old.at).Seconds()
+			rates[name] += status.Increase(old.Sum(requestsTotal, "operation", name), s.Sum(requestsTotal, "operation", name)) / s.At.Sub(old.At).Seconds()
 		}
 	}
 	all := []doneWith{}
@@ -265,13 +266,13 @@ func together(before, now []reading, operation string) map[float64]float64 {
 	sum := map[float64]float64{}
 	for i := range now {
 		old, s := before[i].sample, now[i].sample
-		if old == nil || s == nil || !s.at.After(old.at) {
+		if old == nil || s == nil || !s.At.After(old.At) {
 			continue
 		}
-		of := func(s *sample) map[float64]float64 {
-			return s.buckets(requestsTook, "outcome", "ok", "operation", operation)
+		of := func(s *status.Sample) map[float64]float64 {
+			return s.Buckets(requestsTook, "outcome", "ok", "operation", operation)
 		}
-		for bound, n := range grown(of(old), of(s)) {
+		for bound, n := range status.Grown(of(old), of(s)) {
 			sum[bound] += n
 		}
 	}

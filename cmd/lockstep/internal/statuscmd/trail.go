@@ -10,15 +10,17 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/status"
 )
 
 const (
+	day       = 24 * time.Hour
 	year      = 365 * day
 	longRekey = 7 * day // that holders may take to prove their shares
 )
 
 // judgeTrails warns when nodes that are well cannot search all of their audit trail, as when a rotated file is damaged. It returns what could not be looked at.
-func (r *report) judgeTrails(ctx context.Context, to *client.Client, members []kms.Member) (hidden string) {
+func judgeTrails(ctx context.Context, r *status.Report, to *client.Client, members []kms.Member) (hidden string) {
 	away, gone := 0, 0
 	for _, m := range members {
 		if !m.Healthy || m.Sealed {
@@ -41,7 +43,7 @@ func (r *report) judgeTrails(ctx context.Context, to *client.Client, members []k
 			return ""
 		}
 	}
-	r.warn("audit_unreadable", "nodes that cannot read all of their audit files: %d", silent)
+	r.Warn("audit_unreadable", "nodes that cannot read all of their audit files: %d", silent)
 	return ""
 }
 
@@ -50,13 +52,13 @@ var takesShares = []string{"SubmitUnsealShare", "CreateRootAccessKey", kms.OpRek
 
 // judgeShares warns when nobody has given a key share for a year: nobody knows then whether the holders still have them. It returns what could not be
 // looked at.
-func (r *report) judgeShares(ctx context.Context, to *client.Client, now time.Time) (hidden string) {
+func judgeShares(ctx context.Context, r *status.Report, to *client.Client, now time.Time) (hidden string) {
 	if s, err := to.RekeyStatus(ctx); err == nil && s.Pending != nil && len(s.Pending.Missing) > 0 && now.Sub(s.Pending.CreatedAt) > longRekey {
 		missing := make([]string, len(s.Pending.Missing))
 		for i, n := range s.Pending.Missing {
 			missing[i] = strconv.Itoa(n)
 		}
-		r.warn("rekey", "a rekey is under way since %s, and nobody has proven share %s", s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
+		r.Warn("rekey", "a rekey is under way since %s, and nobody has proven share %s", s.Pending.CreatedAt.Format(time.DateOnly), strings.Join(missing, ", "))
 	}
 	var last time.Time
 	for _, event := range takesShares {
@@ -81,7 +83,7 @@ func (r *report) judgeShares(ctx context.Context, to *client.Client, now time.Ti
 	case last.IsZero():
 		return "whether the key shares are there: this identity sees no record of one that was given"
 	case now.Sub(last) > year:
-		r.warn("shares", "nobody has given a key share since %s", last.Format(time.DateOnly))
+		r.Warn("shares", "nobody has given a key share since %s", last.Format(time.DateOnly))
 	}
 	return ""
 }

@@ -1,4 +1,4 @@
-package statuscmd
+package status
 
 import (
 	"strings"
@@ -8,8 +8,8 @@ import (
 )
 
 func TestKeysLeftBehind(t *testing.T) {
-	var r report
-	r.judgeUnsealKeys([]kms.AutoUnsealKey{{Name: "file:00"}, {Name: "tpm:a"}, {Name: "tpm:b"}, {Name: "peer:b"}, {Name: "tpm:gone"}}, []kms.Member{{Name: "a"}, {Name: "b"}})
+	var r Report
+	r.JudgeUnsealKeys([]kms.AutoUnsealKey{{Name: "file:00"}, {Name: "tpm:a"}, {Name: "tpm:b"}, {Name: "peer:b"}, {Name: "tpm:gone"}}, []kms.Member{{Name: "a"}, {Name: "b"}})
 	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "tpm:b opens its disk") || !strings.Contains(r.Warnings[1], "tpm:gone belongs") {
 		t.Errorf("%q", r.Warnings)
 	}

@@ -1,41 +1,41 @@
-package statuscmd
+package status
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // judgeUnseal warns of a node that would stay sealed after a restart, though it has a provider.
-func (r *report) judgeUnseal(h *client.Health) {
+func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
 	case kms.AutoUnsealFailing:
-		r.warn("unseal_fails", "%s cannot unseal by itself: its provider fails", h.Name)
+		r.Warn("unseal_fails", "%s cannot unseal by itself: its provider fails", h.Name)
 	case kms.AutoUnsealCycle:
-		r.warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)
+		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)
 	case kms.AutoUnsealMissing:
-		r.warn("unseal_key", "%s cannot unseal by itself: the cluster has no key of its provider", h.Name)
+		r.Warn("unseal_key", "%s cannot unseal by itself: the cluster has no key of its provider", h.Name)
 	}
 }
 
-// judgeUnsealKeys warns of keys that were left behind: by a node that was removed, or by a move to peer unseal.
-func (r *report) judgeUnsealKeys(keys []kms.AutoUnsealKey, members []kms.Member) {
+// JudgeUnsealKeys warns of keys that were left behind: by a node that was removed, or by a move to peer unseal.
+func (r *Report) JudgeUnsealKeys(keys []kms.AutoUnsealKey, members []kms.Member) {
 	for _, k := range keys {
 		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
 		case scheme != "tpm" && scheme != "peer":
 		case !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == node }):
-			r.warn("unseal_left", "the auto-unseal key %s belongs to a node that is no member", k.Name)
+			r.Warn("unseal_left", "the auto-unseal key %s belongs to a node that is no member", k.Name)
 		case scheme == "tpm" && slices.ContainsFunc(keys, func(o kms.AutoUnsealKey) bool { return o.Name == "peer:"+node }):
-			r.warn("unseal_left", "%s has peer unseal, but the key %s opens its disk without a peer", node, k.Name)
+			r.Warn("unseal_left", "%s has peer unseal, but the key %s opens its disk without a peer", node, k.Name)
 		}
 	}
 }
 
-// unsealing says how many nodes would unseal by themselves; "" when none has a provider.
-func (r *report) unsealing() string {
+// Unsealing says how many nodes would unseal by themselves; "" when none has a provider.
+func (r *Report) Unsealing() string {
 	have, ready, asked := 0, 0, 0
 	for _, n := range r.Nodes {
 		if n.Health == nil {

@@ -1,4 +1,4 @@
-package statuscmd
+package status
 
 import (
 	"fmt"

@@ -1,0 +1,39 @@
+package statuscmd
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Report returns the command that has one node ask the others.
+func Report(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{Use: "report", Short: "Ask one node how all are, and about the last hour",
+		Long: `Has one node ask all others, and judges them as 'lockstep status' does. It needs an identity of the operator account
+and an unsealed node, but neither every address nor the metrics_token. With -o json it has the last hour by the minute.`,
+		Example: "  lockstep operator report\n  lockstep operator report -o json"}
+	return cli.Command(a, cmd, cli.Answering(kms.OpGetClusterStatus, cli.Bare((*client.Client).GetClusterStatus)), &kms.Empty{}, cli.Into(), clusterTable)
+}
+
+func clusterTable(w io.Writer, s *kms.ClusterStatusAnswer) {
+	var all, refused, failed int64
+	for _, m := range s.Minutes {
+		all, refused, failed = all+m.Requests, refused+m.Refused, failed+m.Failed
+	}
+	cli.Pairs(w, "CRYPTO", s.Serves, "WRITES", s.Writes, "BACKUP", shownBackup(s.Backup, time.Now()),
+		"LAST HOUR", fmt.Sprintf("%d calls, %d refused, %d failed", all, refused, failed))
+	fmt.Fprintln(w)
+	cli.Row(w, "NODE", "HEALTHY", "SEALED", "LEADS", "AUDIT", "DISK LASTS", "VERSION")
+	for _, n := range s.Nodes {
+		cli.Row(w, n.Member.Name, n.Member.Healthy, n.Member.Sealed, n.Member.Leader, n.Audit, n.DiskLasts, n.Member.Version)
+	}
+	for _, f := range s.Findings {
+		fmt.Fprintf(w, "\n! %s\n  %s\n", f.Text, f.Advice)
+	}
+}

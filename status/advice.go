@@ -1,0 +1,52 @@
+package status
+
+// Advice is what to do about what each check finds. Those that are called like a reason of a node's health are what the
+// node itself found. A test holds every command in it to the command tree.
+var Advice = map[string]string{
+	"unreachable":      "look whether the node runs and what its log says; if its machine is gone for good: 'lockstep operator remove NAME'",
+	"sealed":           "give a threshold of the key shares: 'lockstep operator unseal --cluster'",
+	"told":             "do what the node says; its log has the details",
+	"behind":           "give it time; if that does not help, look at its disk and its network",
+	"leaders":          "ask again in a moment: one of them has not noticed yet that another was elected",
+	"versions":         "finish the upgrade: one node after the other, the leader last",
+	"addresses":        "name every node in --addr or LOCKSTEP_ADDR; 'lockstep operator members' lists them",
+	"unheard":          "'lockstep operator members' says which node it is; start it, or bring its network back",
+	"audit_sink":       "repair the sink: while too few take records, the node answers nothing",
+	"audit_missed":     "its copy of the trail has a gap; the other sinks have the records",
+	"audit_files":      "look at the disk and the permissions of the audit directory; the log names the file",
+	"audit_unreadable": "the log of such a node names the file; keep it, and look what is damaged: 'lockstep audit verify FILE'",
+	"space":            "free space, or set audit.retain or audit.retain_size: a node whose disk is full answers nothing",
+	"certificate":      "put a renewed certificate in the place of the old one: 'lockstep cert node --help'",
+	"overdue":          "look at the leader's log, and whether the nodes' clocks agree",
+	"deletion":         "if the key is still needed: 'lockstep key cancel-deletion {}'",
+	"unreadable":       "keep every data directory, and look for the records in the node's log",
+
+	"shares": "ask the holders whether they have their shares: 'lockstep operator unseal' says of a share whether it is right, and changes nothing on a node that is unsealed. " +
+		"While a threshold is there, 'lockstep operator rekey' replaces those that are lost",
+	"rekey":        "have the holders prove their shares: 'lockstep operator rekey prove'; or drop the new shares, and the present ones stay valid: 'lockstep operator rekey cancel'",
+	"config":       "mend what it names: 'lockstep server --config FILE --check' looks again",
+	"audit_damage": "keep the file, and copies of its records that went to other sinks; to look again: 'lockstep audit verify FILE'",
+
+	"backup": "look at the node's log, and at where its backups go (backup.to); until then: 'lockstep operator snapshot save FILE'",
+
+	"unseal_fails": "key shares unseal it at any time; look at the node's log, and at the provider that its configuration names (auto_unseal)",
+	"unseal_cycle": "have something else unseal one of the two clusters (auto_unseal), or keep the key shares at hand for a power cut",
+	"unseal_left":  "'lockstep operator auto-unseal remove NAME'; docs/operations/auto-unseal.md says what the key still opens then",
+	"unseal_key":   "with a threshold of the key shares, at that node: 'lockstep operator auto-unseal add'",
+
+	"not_initialized": "make the cluster's keys: 'lockstep operator init'",
+	"seal_config":     "keep every data directory; the node's log says what is wrong with the seal configuration",
+	"no_lease":        "bring nodes or the network back: the node does not hear of a leader with a majority",
+	"no_quorum":       "bring nodes or the network back until a majority is up; an election takes about a second",
+	"quarantined":     "stop the node, move its data directory away and keep it, then start the node: it joins as new",
+	"digest_split":    "keep every data directory, and check copies of them: 'lockstep doctor --data-dir DIR'",
+	"disk":            "look at the disk; after an error restart the node",
+	"clock":           "repair the machine's time synchronization",
+	"audit_blocked":   "free space on the audit disk or repair it; the node goes on by itself",
+	"stopping":        "nothing, if somebody restarts it",
+
+	"no_vote": "if the node is to count again: 'lockstep operator promote {}'",
+	"joining": "wait: it has a vote once it has caught up",
+	"level":   "if nobody wants to go back to the release before any more: 'lockstep operator level hold --off'",
+	"bearing": "bring the others back, or add nodes until three or five vote: 'lockstep operator allow NAME'",
+}

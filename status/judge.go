@@ -1,0 +1,187 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Warn notes what an operator should look at. check names what found it, for which Advice has what to do; {} in it is the first argument.
+func (r *Report) Warn(check, format string, args ...any) {
+	f := kms.Finding{Check: check, Text: fmt.Sprintf(format, args...), Advice: strings.ReplaceAll(Advice[check], "{}", fmt.Sprint(args[0]))}
+	r.Warnings, r.Findings = append(r.Warnings, f.Text), append(r.Findings, f)
+}
+
+// Judge sums up what the nodes say, and warns.
+func (r *Report) Judge(now time.Time) {
+	leaders, versions, newest := map[string]bool{}, map[string]bool{}, uint64(0)
+	for _, n := range r.Nodes {
+		if n.Health != nil {
+			newest = max(newest, n.Health.AppliedIndex)
+		}
+	}
+	for _, n := range r.Nodes {
+		h := n.Health
+		if h == nil {
+			r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
+			continue
+		}
+		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
+		versions[h.Version] = true
+		if h.Level != nil && (r.Level == nil || h.Leader) {
+			r.Level = h.Level
+		}
+		if h.Leader {
+			leaders[h.Name] = true
+		}
+		switch {
+		case h.Sealed && h.Initialized:
+			r.Warn("sealed", "%s is sealed", h.Name)
+		case h.Reason != "":
+			r.Warn(h.Reason, "%s: %s", h.Name, h.Reason)
+		}
+		if h.Warning != "" {
+			r.Warn("told", "%s: %s", h.Name, h.Warning)
+		}
+		if h.AppliedIndex+farBehind < newest {
+			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)
+		}
+		r.judgeBackup(h)
+		r.judgeUnseal(h)
+		r.judgeMetrics(n, now)
+	}
+	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
+	if len(leaders) > 1 {
+		r.Warn("leaders", "more than one node says that it leads: %s", r.Leader)
+	}
+	if len(versions) > 1 {
+		r.Warn("versions", "the nodes have different versions: %s", strings.Join(slices.Sorted(maps.Keys(versions)), ", "))
+	}
+	if r.Serves && !r.Writes {
+		r.Warn("no_quorum", "no node takes %s", "changes")
+	}
+	if r.Members > len(r.Nodes) {
+		r.Warn("addresses", "the cluster has %d members and only %d addresses were asked", r.Members, len(r.Nodes))
+	}
+}
+
+// LowSpace reports whether so few bytes are free on a disk that an operator should look at it.
+func LowSpace(free, size float64) bool { return free < 1e9 || free < size/10 }
+
+// judgeMetrics warns of what the metrics of a node say, at the thresholds of the alerts in deploy/prometheus.
+func (r *Report) judgeMetrics(n *Reported, now time.Time) {
+	s, name := n.Sample, n.Health.Name
+	if members, ok := s.Value("lockstep_members"); ok {
+		r.Members = max(r.Members, int(members))
+	}
+	if healthy, ok := s.Value("lockstep_members_healthy"); ok {
+		if members := s.Sum("lockstep_members"); healthy < members {
+			r.Warn("unheard", "%s hears of %.0f of %.0f members only", name, healthy, members)
+		}
+	}
+	if lease, ok := s.Value("lockstep_lease_remaining_seconds"); ok && n.Health.CanServeCrypto && lease < s.Sum("lockstep_revocation_bound_seconds")/2 {
+		r.Warn("no_lease", "%s stops serving cryptography in %.0f s: it does not hear of the leader", name, lease)
+	}
+	s.Each("lockstep_audit_sink_healthy", func(m *dto.Metric) {
+		if Number(m) == 0 {
+			r.Warn("audit_sink", "%s: the audit sink %s takes no records", name, Label(m, "sink"))
+		}
+	})
+	s.Each("lockstep_audit_missed_records_total", func(m *dto.Metric) {
+		if missed := Number(m); missed > 0 {
+			r.Warn("audit_missed", "%s: the audit sink %s has missed %.0f records since the node was started", name, Label(m, "sink"), missed)
+		}
+	})
+	s.Each("lockstep_audit_sink_trouble", func(m *dto.Metric) {
+		if sink := Label(m, "sink"); Number(m) == 1 && s.Sum("lockstep_audit_sink_healthy", "sink", sink) == 1 {
+			r.Warn("audit_files", "%s: files of the audit sink %s cannot be synced, rotated, compressed or removed", name, sink)
+		}
+	})
+	s.Each("lockstep_disk_free_bytes", func(m *dto.Metric) {
+		free, dir := Number(m), Label(m, "directory")
+		if size := s.Sum("lockstep_disk_size_bytes", "directory", dir); LowSpace(free, size) {
+			r.Warn("space", "%s: %.1f GB are free for the %s directory", name, free/1e9, dir)
+		}
+	})
+	s.Each("lockstep_disk_remaining_seconds", func(m *dto.Metric) {
+		if days := Number(m) / day.Seconds(); days < 7 {
+			r.Warn("space", "%s: the disk of the %s directory is full in %.1f days at the present pace", name, Label(m, "directory"), days)
+		}
+	})
+	s.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
+		// Nodes of this release say it themselves.
+		if left := time.Unix(int64(Number(m)), 0).Sub(now); left < 30*day && n.Health.Warning == "" {
+			r.Warn("certificate", "%s: the %s certificate ends in %.0f days", name, Label(m, "certificate"), left.Hours()/24)
+		}
+	})
+	s.Each("lockstep_scheduler_overdue_seconds", func(m *dto.Metric) {
+		if late := time.Duration(Number(m)) * time.Second; late > time.Hour && n.Health.Leader {
+			r.Warn("overdue", "%s is overdue by %s", Label(m, "event"), late)
+		}
+	})
+	s.Each("lockstep_key_pending_deletion_last_request_timestamp_seconds", func(m *dto.Metric) {
+		if ago := now.Sub(time.Unix(int64(Number(m)), 0)); ago < time.Hour {
+			r.Warn("deletion", "key %s is to be deleted and was asked for on %s %.0f minutes ago", Label(m, "key_id"), name, ago.Minutes())
+		}
+	})
+	if broken := s.Sum("lockstep_unreadable_records"); broken > 0 {
+		r.Warn("unreadable", "%s: %.0f records do not open", name, broken)
+	}
+	r.OldKeys = max(r.OldKeys, int(s.Sum("lockstep_old_key_records")))
+	if r.Keys == nil {
+		s.Each("lockstep_keys", func(m *dto.Metric) {
+			if r.Keys == nil {
+				r.Keys = map[string]int{}
+			}
+			r.Keys[Label(m, "key_state")] += int(Number(m))
+		})
+	}
+}
+
+const (
+	day       = 24 * time.Hour
+	farBehind = 1000 // entries, as for a node that is to get a vote
+)
+
+// judgeBackup keeps the newest backup that a node knows of, and warns when the node lacks one.
+func (r *Report) judgeBackup(h *wire.HealthAnswer) {
+	b := h.Backup
+	if b == nil {
+		return
+	}
+	if r.Backup == nil || b.Made != nil && (r.Backup.Made == nil || b.Made.After(*r.Backup.Made)) {
+		r.Backup = b
+	}
+	late := time.Duration(b.OverdueSeconds) * time.Second
+	switch {
+	case b.Failure != "":
+		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
+	case late > time.Hour:
+		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
+	}
+}
+
+// JudgeMembers warns of votes that are missing.
+func (r *Report) JudgeMembers(members []kms.Member) *Bearing {
+	for _, m := range members {
+		switch {
+		case m.Voter, m.Replica:
+		case m.Demoted:
+			r.Warn("no_vote", "%s has no vote: an operator took it", m.Name)
+		default:
+			r.Warn("joining", "%s has no vote yet", m.Name)
+		}
+	}
+	b := Bears(members, "")
+	if b.MayFail <= 0 {
+		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
+	}
+	return &b
+}

@@ -1,0 +1,102 @@
+package status
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Watch is a node's part in GetClusterStatus. It is safe for concurrent use.
+type Watch struct {
+	health func() wire.HealthAnswer
+	gather func() []*dto.MetricFamily
+	now    func() time.Time
+
+	mu      sync.Mutex
+	counted calls            // guarded by mu: since the node's start, at the last reading
+	minutes map[int64]*calls // guarded by mu: of the last hour, by Unix minute
+}
+
+// NewWatch returns the watch of a node with this health, these metrics and this clock.
+func NewWatch(health func() wire.HealthAnswer, gather func() []*dto.MetricFamily, now func() time.Time) *Watch {
+	return &Watch{health: health, gather: gather, now: now, minutes: map[int64]*calls{}}
+}
+
+// ownReport is what a node tells another of itself.
+type ownReport struct {
+	Health  wire.HealthAnswer `cbor:"1,keyasint"`
+	Metrics []byte            `cbor:"2,keyasint"` // those that are judged, in Prometheus's text format
+	Minutes map[int64]*calls  `cbor:"3,keyasint"`
+}
+
+// Report returns what this node says of itself.
+func (w *Watch) Report() ([]byte, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var text bytes.Buffer
+	for name, f := range w.read(w.now()).families {
+		if strings.HasPrefix(name, "lockstep_") && f.GetType() == dto.MetricType_GAUGE || name == "lockstep_audit_missed_records_total" {
+			if _, err := expfmt.MetricFamilyToText(&text, &dto.MetricFamily{Name: f.Name, Type: f.Type, Metric: f.Metric}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return cbor.Marshal(ownReport{w.health(), text.Bytes(), w.minutes})
+}
+
+// Judge says how the cluster is. Of a member without a report that can be read, the leader's word counts.
+func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatusAnswer {
+	now, byName := w.now(), map[string]*ownReport{}
+	for _, raw := range reports {
+		if own := new(ownReport); cbor.Unmarshal(raw, own) == nil {
+			byName[own.Health.Name] = own
+		}
+	}
+	r, a := &Report{Findings: []kms.Finding{}}, &kms.ClusterStatusAnswer{Minutes: lastHour(byName, now)}
+	for _, m := range members {
+		n := &Reported{Node: Node{Addr: m.Name}}
+		switch own := byName[m.Name]; {
+		case own != nil:
+			n.Health = &own.Health
+			n.Sample, _ = Parse(own.Metrics, now) // without them, health is judged alone
+			m.Sealed, m.AppliedIndex, m.Reason = own.Health.Sealed, own.Health.AppliedIndex, cmp.Or(own.Health.Reason, m.Reason)
+		case m.Healthy && (m.Sealed || m.Version != w.health().Version): // it cannot read the question
+			n.Health = &wire.HealthAnswer{Name: m.Name, Initialized: true, Sealed: m.Sealed, Leader: m.Leader, Version: m.Version, AppliedIndex: m.AppliedIndex}
+		default:
+			m.Healthy, n.Error = false, cmp.Or(m.Reason, "it gave no report in time")
+		}
+		r.Nodes, a.Nodes = append(r.Nodes, n), append(a.Nodes, n.status(m))
+	}
+	r.Judge(now)
+	judged := make([]kms.Member, len(a.Nodes))
+	for i, n := range a.Nodes {
+		judged[i] = n.Member
+	}
+	a.MayFail = Bears(judged, "").MayFail
+	a.Serves, a.Writes, a.Findings, a.Keys, a.Level, a.Backup = r.Serves, r.Writes, r.Findings, r.Keys, r.Level, r.Backup
+	return a
+}
+
+func (n *Reported) status(m kms.Member) kms.NodeStatus {
+	told := Tell(n.Sample)
+	if told == nil {
+		return kms.NodeStatus{Member: m, LagSeconds: -1}
+	}
+	s := kms.NodeStatus{Member: m, Reported: true, LagSeconds: n.Health.LagSeconds, Audit: told.Audit()}
+	if told.disks {
+		s.DiskLasts = told.DaysLeft()
+	}
+	n.Sample.Each("lockstep_certificate_not_after_timestamp_seconds", func(m *dto.Metric) {
+		s.Certificates = append(s.Certificates, kms.NodeCertificate{Name: Label(m, "certificate"), NotAfter: time.Unix(int64(Number(m)), 0).UTC()})
+	})
+	return s
+}
