@@ -37,6 +37,7 @@ type Config struct {
 	VaultListen string `yaml:"vault_listen" help:"address that serves Vault's HTTP API, with the certificate of api_tls; none when empty"`
 
 	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
+	Console            bool     `yaml:"console" help:"serve the console for browsers at /ui/"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
 
@@ -158,10 +159,11 @@ func defaultConfig() Config {
 		APIListen: ":8200", PeerListen: ":8300", StopDelay: unset,
 		MetricsKeys: 50, LevelSoak: 24 * time.Hour,
 		Partition: "aws", OperatorAccountID: "000000000000", Regions: []string{"us-east-1"},
-		Audit:  AuditConfig{Durability: "write", Timeout: 2 * time.Second, Require: 1, MaxSize: 256 << 20, MaxAge: 24 * time.Hour, Compress: true},
-		Backup: BackupConfig{Retain: 30 * 24 * time.Hour},
-		Log:    LogConfig{Level: "info", Format: "text"},
-		Limits: LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000, MaxPlaintextBytes: 4096},
+		Audit:   AuditConfig{Durability: "write", Timeout: 2 * time.Second, Require: 1, MaxSize: 256 << 20, MaxAge: 24 * time.Hour, Compress: true},
+		Console: true,
+		Backup:  BackupConfig{Retain: 30 * 24 * time.Hour},
+		Log:     LogConfig{Level: "info", Format: "text"},
+		Limits:  LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000, MaxPlaintextBytes: 4096},
 		Raft: RaftConfig{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond, CommitTimeout: 5 * time.Millisecond,
 			TrailingLogs: 200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
 			SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},

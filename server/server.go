@@ -24,6 +24,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/api/awskms"
 	"github.com/lockstep-kms/lockstep/api/awsquery"
+	"github.com/lockstep-kms/lockstep/api/console"
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/rest"
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -259,6 +260,9 @@ func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
 	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.mayScrape})
 	system.Mount(router)
+	if cfg.Console {
+		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
+	}
 	operations := mount(router, d, cfg, seams.Version, svc, s.node.named)
 	s.node.gates = map[string]*door.Gate{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
 	s.http = door.Server(d.Handler(router), s.logs.Of("api"))

@@ -54,7 +54,7 @@ func (d *Door) Error(w http.ResponseWriter, q *http.Request, err error) {
 }
 
 // Names are those of the doors for operations, as audit records and metrics have them.
-var Names = []string{"rest", "awskms", "sts", "iam", "xks", "vault"}
+var Names = []string{"rest", "awskms", "sts", "iam", "xks", "vault", kms.ConsoleDoor}
 
 // OfNone is the name of no door, for requests that reached none.
 const OfNone = "none"

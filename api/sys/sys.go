@@ -215,7 +215,7 @@ func (d *Door) sealStatus(w http.ResponseWriter, q *http.Request) {
 }
 
 func (d *Door) members(w http.ResponseWriter, q *http.Request) {
-	members, err := d.node.SealedMembers(door.Context(w, q), d.caller(w, q), certificates(q))
+	members, err := d.node.SealedMembers(door.Context(w, q), d.Caller(w, q), certificates(q))
 	if err != nil {
 		d.door.Refuse(w, q, "sys", err)
 		return
@@ -226,7 +226,7 @@ func (d *Door) members(w http.ResponseWriter, q *http.Request) {
 func (d *Door) init(w http.ResponseWriter, q *http.Request) {
 	var in wire.InitRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
-		return d.node.Init(door.Context(w, q), d.caller(w, q), &in)
+		return d.node.Init(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 
@@ -234,7 +234,7 @@ func (d *Door) init(w http.ResponseWriter, q *http.Request) {
 func (d *Door) stage(w http.ResponseWriter, q *http.Request) {
 	var in kms.StageSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
-		return &kms.Empty{}, d.node.StageFirst(door.Context(w, q), d.caller(w, q), &in)
+		return &kms.Empty{}, d.node.StageFirst(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 
@@ -242,13 +242,13 @@ func (d *Door) restore(w http.ResponseWriter, q *http.Request) {
 	var in kms.RestoreSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
 		door.Extend(w, door.Longest)
-		return d.node.RestoreFirst(door.Context(w, q), d.caller(w, q), &in)
+		return d.node.RestoreFirst(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 
-// caller says who sent a request. One that a proxy forwarded or a page in a browser caused comes from
+// Caller says who sent a request. One that a proxy forwarded or a page in a browser caused comes from
 // loopback only by its last step, so it does not count as local.
-func (d *Door) caller(w http.ResponseWriter, q *http.Request) Caller {
+func (d *Door) Caller(w http.ResponseWriter, q *http.Request) Caller {
 	who := Caller{Addr: d.door.Source(q), RequestID: door.RequestID(w), UserAgent: q.UserAgent(), Host: q.Host, TLS: q.TLS}
 	ip, err := netip.ParseAddr(door.Host(q))
 	who.Loopback = err == nil && ip.Unmap().IsLoopback()
@@ -265,14 +265,14 @@ func (d *Door) unseal(w http.ResponseWriter, q *http.Request) {
 	d.withBody(w, q, wire.Unseal, &in, func() (any, error) {
 		door.Extend(w, door.Longest) // the last share is answered once every record is decrypted
 		defer door.Extend(w, 0)      // but a stranger has no longer to read the answer
-		return d.node.Unseal(door.Context(w, q), d.caller(w, q), string(in.Share), in.Cluster, in.AttemptID)
+		return d.node.Unseal(door.Context(w, q), d.Caller(w, q), string(in.Share), in.Cluster, in.AttemptID)
 	})
 }
 
 func (d *Door) rootKey(w http.ResponseWriter, q *http.Request) {
 	var in wire.RootAccessKeyRequest
 	d.withBody(w, q, wire.NewRootKey, &in, func() (any, error) {
-		return d.node.RootAccessKey(door.Context(w, q), d.caller(w, q), in.KeyShares)
+		return d.node.RootAccessKey(door.Context(w, q), d.Caller(w, q), in.KeyShares)
 	})
 }
 
@@ -282,7 +282,7 @@ func (d *Door) cancel(w http.ResponseWriter, q *http.Request) {
 		d.refuse(w, q, wire.CancelUnseal, kms.Errorf(kms.CodeInvalidRequest, "The query parameter \"attempt\" must be given once; it is the attempt_id that the answer to a share gave."))
 		return
 	}
-	if err := d.node.CancelUnseal(door.Context(w, q), d.caller(w, q), attempts[0]); err != nil {
+	if err := d.node.CancelUnseal(door.Context(w, q), d.Caller(w, q), attempts[0]); err != nil {
 		d.door.Refuse(w, q, "sys", err)
 		return
 	}
@@ -291,7 +291,7 @@ func (d *Door) cancel(w http.ResponseWriter, q *http.Request) {
 
 // refuse answers a request that is not understood or not taken, once the node has recorded it.
 func (d *Door) refuse(w http.ResponseWriter, q *http.Request, name string, err error) {
-	d.door.Refuse(w, q, "sys", d.node.Refuse(door.Context(w, q), d.caller(w, q), name, err))
+	d.door.Refuse(w, q, "sys", d.node.Refuse(door.Context(w, q), d.Caller(w, q), name, err))
 }
 
 // withBody decodes the body of a request for the route called name into in and answers what f answers. Few run at a time:

@@ -1,0 +1,139 @@
+package console
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// identityKind has the operations on users, roles or groups.
+type identityKind struct {
+	list, attached, attach, detach, inline, getInline, putInline, deleteInline *kms.Operation
+}
+
+var identityKinds = map[string]identityKind{
+	"user": {kms.OpListUsers, kms.OpListAttachedUserPolicies, kms.OpAttachUserPolicy, kms.OpDetachUserPolicy,
+		kms.OpListUserPolicies, kms.OpGetUserPolicy, kms.OpPutUserPolicy, kms.OpDeleteUserPolicy},
+	"role": {kms.OpListRoles, kms.OpListAttachedRolePolicies, kms.OpAttachRolePolicy, kms.OpDetachRolePolicy,
+		kms.OpListRolePolicies, kms.OpGetRolePolicy, kms.OpPutRolePolicy, kms.OpDeleteRolePolicy},
+	"group": {kms.OpListGroups, kms.OpListAttachedGroupPolicies, kms.OpAttachGroupPolicy, kms.OpDetachGroupPolicy,
+		kms.OpListGroupPolicies, kms.OpGetGroupPolicy, kms.OpPutGroupPolicy, kms.OpDeleteGroupPolicy},
+}
+
+func identityPage(kind, name string) string {
+	return link("/ui/access/identity", "kind", kind, "name", name)
+}
+
+func policyPage(arn string) string { return link("/ui/access/policy", "arn", arn) }
+
+func showAccess(v *visit) error {
+	kind := cmp.Or(v.Field("kind"), "user")
+	op := identityKinds[kind].list
+	if kind == "policy" {
+		op = kms.OpListPolicies
+	}
+	if op == nil {
+		return showNothing(v)
+	}
+	v.Data["Kind"] = kind
+	switch answer, _ := v.ask("List", op, &kms.ListRequest{Marker: v.Field("marker")}); a := answer.(type) {
+	case *kms.ListUsersAnswer:
+		v.Data["Identities"] = a.Users
+	case *kms.ListRolesAnswer:
+		v.Data["Identities"] = a.Roles
+	case *kms.ListGroupsAnswer:
+		v.Data["Identities"] = a.Groups
+	}
+	return nil
+}
+
+func createIdentity(v *visit) error {
+	name := v.Field("name")
+	if v.Field("kind") == "group" {
+		return v.change(kms.OpCreateGroup, &kms.CreateGroupRequest{Name: name}, identityPage("group", name), "The group is created.")
+	}
+	return v.change(kms.OpCreateUser, &kms.CreateUserRequest{Name: name}, identityPage("user", name), "The user is created, and may do nothing until a policy allows it.")
+}
+
+// getIdentity returns the operation and the request that describe a user, role or group.
+func getIdentity(kind, name, marker string) (*kms.Operation, any) {
+	switch kind {
+	case "user":
+		return kms.OpGetUser, &kms.IdentityRequest{Name: name}
+	case "role":
+		return kms.OpGetRole, &kms.IdentityRequest{Name: name}
+	}
+	return kms.OpGetGroup, &kms.IdentityListRequest{Name: name, Marker: marker}
+}
+
+func showIdentity(v *visit) error {
+	kind, known := identityKinds[v.Field("kind")]
+	if !known {
+		return showNothing(v)
+	}
+	who := &kms.IdentityRequest{Name: v.Field("name")}
+	op, request := getIdentity(v.Field("kind"), who.Name, v.Field("marker"))
+	switch answer, err := v.ask("Described", op, request); a := answer.(type) {
+	case *kms.UserAnswer:
+		v.Data["Identity"] = a.User
+		v.ask("AccessKeys", kms.OpListAccessKeys, who)
+		v.ask("Groups", kms.OpListGroupsForUser, who)
+	case *kms.RoleAnswer:
+		v.Data["Identity"] = a.Role
+	case *kms.GetGroupAnswer:
+		v.Data["Identity"], v.Data["Members"] = a.Group, a
+	default:
+		return err
+	}
+	v.ask("Attached", kind.attached, who)
+	v.ask("Inline", kind.inline, who)
+	v.ask("Policies", kms.OpListPolicies, &kms.ListRequest{})
+	return nil
+}
+
+func changeIdentity(v *visit) error {
+	kind, known := identityKinds[v.Field("kind")]
+	if !known {
+		return errForm()
+	}
+	name, what := v.Field("name"), v.Field("what")
+	page, attachment := identityPage(v.Field("kind"), name), &kms.AttachPolicyRequest{Name: name, PolicyARN: v.arn(v.Who.Account, "policy/", what)}
+	switch do := v.Field("do"); do {
+	case "attach":
+		return v.change(kind.attach, attachment, page, "The policy is attached.")
+	case "detach":
+		return v.change(kind.detach, attachment, page, short(what)+" is detached.")
+	case "delete":
+		return v.change(kind.deleteInline, &kms.DeleteInlinePolicyRequest{Name: name, PolicyName: what}, page, "The policy "+what+" is deleted.")
+	case "join":
+		return v.change(kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: name, UserName: what}, page, what+" is in the group.")
+	case "leave":
+		return v.change(kms.OpRemoveUserFromGroup, &kms.GroupMemberRequest{Name: name, UserName: what}, page, what+" has left the group.")
+	case string(kms.AccessKeyActive), string(kms.AccessKeyInactive):
+		return v.change(kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: name, AccessKeyID: what, Status: kms.AccessKeyStatus(do)}, page, "The access key is "+strings.ToLower(do)+".")
+	}
+	return errForm()
+}
+
+func showPolicy(v *visit) error {
+	p := &kms.PolicyRequest{PolicyARN: v.Field("arn")}
+	if _, err := v.ask("Policy", kms.OpGetPolicy, p); err != nil {
+		return err
+	}
+	v.ask("Version", kms.OpGetPolicyVersion, &kms.GetPolicyVersionRequest{PolicyARN: p.PolicyARN, VersionID: v.Field("version")})
+	v.ask("Versions", kms.OpListPolicyVersions, p)
+	v.ask("Holders", kms.OpListEntitiesForPolicy, p)
+	return nil
+}
+
+func changePolicy(v *visit) error {
+	r := &kms.PolicyVersionRequest{PolicyARN: v.Field("arn"), VersionID: v.Field("what")}
+	switch v.Field("do") {
+	case "use":
+		return v.change(kms.OpSetDefaultPolicyVersion, r, policyPage(r.PolicyARN), r.VersionID+" is in force.")
+	case "delete":
+		return v.change(kms.OpDeletePolicyVersion, r, policyPage(r.PolicyARN), r.VersionID+" is deleted.")
+	}
+	return errForm()
+}

@@ -1,0 +1,126 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// chart is a row of bars. Each has a whole and a part, which is drawn stronger.
+type chart struct {
+	Title, Figure, Caption string
+	Whole, Part            string // the legend
+	From, To, Top          string // the axes
+	Bad                    bool
+	Bars                   []bar
+}
+
+type bar struct {
+	Whole, Part float64 // in percent of the height, once scaled
+	Label       string
+}
+
+// scaled fits the bars to the height. What is not nothing stays visible.
+func (c chart) scaled(unit func(float64) string) chart {
+	top := 0.0
+	for _, b := range c.Bars {
+		top = max(top, b.Whole)
+	}
+	if top == 0 {
+		return c
+	}
+	c.Top = unit(top)
+	for i := range c.Bars {
+		for _, height := range []*float64{&c.Bars[i].Whole, &c.Bars[i].Part} {
+			if *height > 0 {
+				*height = max(3, math.Round(*height/top*100))
+			}
+		}
+	}
+	return c
+}
+
+func hourCharts(minutes []kms.Minute) []chart {
+	rate := chart{Title: "Requests", Caption: "in the last hour", From: "1 hour ago", To: "now"}
+	took, errs := rate, rate
+	took.Title, took.Whole, took.Part, took.Figure, took.Caption = "Latency", "p99", "median", "–", "no requests"
+	errs.Title, errs.Whole, errs.Part, errs.Bad = "Errors", "refused", "failed", true
+	var all, refused, failed int64
+	for i, m := range minutes {
+		ago := fmt.Sprintf("%d min ago: ", len(minutes)-1-i)
+		rate.Bars = append(rate.Bars, bar{float64(m.Requests), float64(m.Requests), ago + count(m.Requests)})
+		took.Bars = append(took.Bars, bar{m.P99Seconds, m.P50Seconds, ago + "median " + seconds(m.P50Seconds) + ", p99 " + seconds(m.P99Seconds)})
+		errs.Bars = append(errs.Bars, bar{float64(m.Refused + m.Failed), float64(m.Failed), ago + count(m.Refused) + " refused, " + count(m.Failed) + " failed"})
+		all, refused, failed = all+m.Requests, refused+m.Refused, failed+m.Failed
+		if m.Requests > 0 {
+			took.Figure, took.Caption = seconds(m.P50Seconds), "latest median, p99 "+seconds(m.P99Seconds)
+		}
+	}
+	rate.Figure, errs.Figure, errs.Caption = count(all), count(failed), "failed, "+count(refused)+" refused"
+	perMinute := func(n float64) string { return count(int64(n)) + " a minute" }
+	return []chart{rate.scaled(perMinute), took.scaled(seconds), errs.scaled(perMinute)}
+}
+
+func usesChart(days []kms.DayUses, now time.Time) chart {
+	c := chart{Title: "Uses by day", Caption: fmt.Sprintf("in the last %d days", kms.CountedDays), To: "today (UTC)"}
+	var all int64
+	for ago := kms.CountedDays - 1; ago >= 0; ago-- {
+		day, uses := now.UTC().AddDate(0, 0, -ago), int64(0)
+		if i := slices.IndexFunc(days, func(d kms.DayUses) bool { return d.Day == day.Format(time.DateOnly) }); i >= 0 {
+			uses = days[i].Uses
+		}
+		all, c.From = all+uses, cmp.Or(c.From, day.Format("Jan 2"))
+		c.Bars = append(c.Bars, bar{float64(uses), float64(uses), day.Format("Jan 2: ") + count(uses)})
+	}
+	c.Figure = count(all)
+	return c.scaled(func(n float64) string { return count(int64(n)) + " a day" })
+}
+
+// moment is a point in the life of a key.
+type moment struct {
+	What, How string
+	At        time.Time
+	Kind      string // past, due or end
+}
+
+// life puts in order what happened to a key and what is due. All but k may be nil.
+func life(k *kms.KeyMetadata, rotations *kms.ListKeyRotationsAnswer, rotation *kms.KeyRotationStatusAnswer, usage *kms.KeyLastUsageAnswer) (all []moment) {
+	add := func(what, how string, at *time.Time, kind string) {
+		if at != nil {
+			all = append(all, moment{what, how, *at, kind})
+		}
+	}
+	add("Created", "", &k.CreatedAt, "past")
+	if rotations != nil {
+		shown := rotations.Rotations
+		if earlier := len(shown) - 2; earlier > 1 {
+			add(fmt.Sprintf("Rotated %d times", earlier), "up to then", shown[earlier-1].RotationDate, "past")
+			shown = shown[earlier:]
+		}
+		for _, r := range shown {
+			add("Rotated", strings.ToLower(words(r.RotationType)), r.RotationDate, "past")
+		}
+	}
+	last := k.LastUse
+	if usage != nil {
+		last = usage.LastUse
+	}
+	if last != nil {
+		add("Last used", last.Operation+" by "+short(last.PrincipalARN), &last.At, "past")
+	}
+	if rotation != nil {
+		add("Next rotation", fmt.Sprintf("every %d days", rotation.RotationPeriodInDays), rotation.NextRotationDate, "due")
+	}
+	add("Material expires", "import it again before", k.ValidTo, "end")
+	add("Deletion", "for good", k.DeletionDate, "end")
+	slices.SortStableFunc(all, func(a, b moment) int { return a.At.Compare(b.At) })
+	if all[len(all)-1].Kind == "past" && rotation != nil {
+		all = append(all, moment{What: "Nothing is due", Kind: "due"})
+	}
+	return all
+}

@@ -1,0 +1,191 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/gorilla/mux"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+)
+
+// page is what one address shows and does.
+type page struct {
+	path     string
+	template string // in pages/
+	section  string // of the navigation; "" for pages that need no session
+	show     func(*visit) error
+	act      func(*visit) error // takes the page's forms; unless it leads elsewhere, the page is shown, with the error if there is one
+}
+
+const (
+	homePath   = "/ui/"
+	signInPath = "/ui/sign-in"
+	startPath  = "/ui/start"
+	provePath  = "/ui/start/prove"
+	unsealPath = "/ui/unseal"
+)
+
+var pages = []page{
+	{homePath + "{$}", "sign-in", "", showHome, nil},
+	{signInPath, "sign-in", "", showSignIn, signIn},
+	{signInPath + "/{account}", "onward", "", backFromProvider, nil},
+	{startPath, "start", "", showStart, start},
+	{provePath, "prove", "", showProof, prove},
+	{unsealPath, "unseal", "", showUnseal, unseal},
+	{"/ui/cluster", "cluster", "Cluster", showCluster, nil},
+	{"/ui/keys", "keys", "Keys", showKeys, nil},
+	{"/ui/keys/new", "key-new", "Keys", showNewKey, createKey},
+	{"/ui/keys/{region}/{key}", "key", "Keys", showKey, changeKey},
+	{"/ui/keys/{region}/{key}/access", "key-access", "Keys", showKeyAccess, changeKey},
+	{"/ui/keys/{region}/{key}/try", "key-try", "Keys", showTry, tryKey},
+	{"/ui/keys/{region}/{key}/retire", "key-retire", "Keys", showRetire, changeKey},
+	{"/ui/access", "access", "Access", showAccess, createIdentity},
+	{"/ui/access/identity", "identity", "Access", showIdentity, changeIdentity},
+	{"/ui/access/policy", "policy", "Access", showPolicy, changePolicy},
+	{"/ui/access/edit", "editor", "Access", showEditor, savePolicy},
+	{"/ui/access/check", "check", "Access", showCheck, nil},
+	{"/ui/trail", "trail", "Trail", showTrail, nil},
+	{"/ui/trail/{event}", "record", "Trail", showRecord, nil},
+	{homePath, "problem", "", showNothing, nil},
+}
+
+// Service is what the door calls; *service.Service is one.
+type Service interface {
+	Do(ctx context.Context, c *gate.Call) (*gate.Result, error)
+}
+
+// Config is what New needs.
+type Config struct {
+	Service   Service
+	Door      *door.Door
+	System    *sys.Door // whose bound on requests holds here too
+	Node      sys.Node
+	Partition string
+	Regions   []string // served; the first is the default
+	Operator  string   // the operator account
+}
+
+// Door serves the console. It is safe for concurrent use.
+type Door struct {
+	Config
+	routes  *http.ServeMux
+	origins http.CrossOriginProtection
+}
+
+// New returns the door.
+func New(c Config) *Door {
+	d := &Door{Config: c, routes: http.NewServeMux()}
+	d.routes.HandleFunc("GET /ui/static/{file}", serveStatic)
+	for _, p := range pages {
+		d.routes.HandleFunc(p.path, func(w http.ResponseWriter, q *http.Request) { d.serve(p, w, q) })
+	}
+	return d
+}
+
+// Mount adds the console to r. It comes before the doors that have the path "/", which it takes from browsers only.
+func (d *Door) Mount(r *mux.Router) {
+	r.MatcherFunc(func(q *http.Request, _ *mux.RouteMatch) bool {
+		path := q.URL.Path
+		return strings.HasPrefix(path, homePath) || path == "/ui" || path == "/" && q.Method == http.MethodGet && strings.Contains(q.Header.Get("Accept"), "text/html")
+	}).Handler(d)
+}
+
+// ServeHTTP implements http.Handler.
+func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+	h.Set("X-Frame-Options", "DENY")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	if !strings.HasPrefix(q.URL.Path, homePath) {
+		http.Redirect(w, q, homePath, http.StatusFound)
+		return
+	}
+	d.routes.ServeHTTP(w, q)
+}
+
+func (d *Door) serve(p page, w http.ResponseWriter, q *http.Request) {
+	v := &visit{door: d, w: w, q: q, template: p.template, Section: p.section, Health: d.Node.Health(), Data: map[string]any{}}
+	if err := v.run(p); err != nil {
+		v.template, v.Problem = "problem", kms.AsError(err)
+	}
+	if v.next != "" {
+		http.Redirect(w, q, v.next, http.StatusSeeOther)
+		return
+	}
+	v.render()
+}
+
+// run does what the request asks. With an error there is nothing else to show.
+func (v *visit) run(p page) error {
+	if err := v.read(p); err != nil {
+		v.door.Door.Refused(kms.ConsoleDoor, kms.CodeOf(err))
+		return err
+	}
+	if !v.door.Door.Serving.Enter() {
+		return door.Busy()
+	}
+	defer v.door.Door.Serving.Leave()
+	if p.section != "" {
+		if err := v.admit(); err != nil || v.Who == nil {
+			return err
+		}
+	}
+	if v.posted() {
+		if err := p.act(v); err != nil {
+			v.Problem = kms.AsError(err)
+		}
+		if v.next != "" || v.template != p.template {
+			return nil
+		}
+	}
+	return p.show(v)
+}
+
+// read refuses what other sites cause, but for following a link, and reads the query and the form.
+func (v *visit) read(p page) error {
+	if v.door.origins.Check(v.q) != nil || v.fromElsewhere() && v.q.Header.Get("Sec-Fetch-Dest") != "document" {
+		return kms.Errorf(kms.CodeAccessDenied, "This request comes from another site, so nothing was done. Open the console and do it there.")
+	}
+	allowed := []string{http.MethodGet, http.MethodHead}
+	if p.act != nil {
+		allowed = append(allowed, http.MethodPost)
+	}
+	if !slices.Contains(allowed, v.q.Method) {
+		v.w.Header().Set("Allow", strings.Join(allowed, ", "))
+		return kms.Errorf(kms.CodeMethodNotAllowed, "This page takes %s.", strings.Join(allowed, ", "))
+	}
+	body, err := v.door.Door.ReadBody(v.w, v.q)
+	defer body.Release()
+	if err != nil {
+		return err
+	}
+	fields := string(body.Bytes) + "&" + v.q.URL.RawQuery
+	plain, _ := url.QueryUnescape(fields) // ParseQuery has the same error
+	form, err := url.ParseQuery(fields)
+	if err != nil || !utf8.ValidString(plain) {
+		return kms.Errorf(kms.CodeInvalidRequest, "The address or the form cannot be read. Go back and try again.")
+	}
+	v.form = form
+	return nil
+}
+
+func (v *visit) fromElsewhere() bool {
+	site := v.q.Header.Get("Sec-Fetch-Site")
+	return site == "cross-site" || site == "same-site"
+}
+
+func showNothing(*visit) error {
+	return kms.Errorf(kms.CodeNotFound, "The console has no page at this address.")
+}

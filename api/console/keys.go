@@ -1,0 +1,170 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+func showKeys(v *visit) error {
+	v.ask("Found", kms.OpSearchKeys, &kms.SearchKeysRequest{Query: v.Field("q"), KeyState: v.Field("state"), KeySpec: v.Field("spec"), Marker: v.Field("marker")})
+	// One of several pages stays in the order of ids: sorted by name, it would seem to lack the names between.
+	if a := answered[kms.SearchKeysAnswer](v, "Found"); a != nil && a.NextMarker == "" && v.Field("marker") == "" {
+		name := func(k kms.FoundKey) string { return cmp.Or(strings.Join(k.Aliases, " "), "~") }
+		slices.SortStableFunc(a.Keys, func(a, b kms.FoundKey) int { return cmp.Compare(name(a), name(b)) })
+	}
+	v.Data["Specs"] = servedSpecs()
+	v.Data["States"] = []kms.KeyState{kms.StateEnabled, kms.StateDisabled, kms.StatePendingDeletion, kms.StatePendingImport, kms.StatePendingReplicaDeletion}
+	return nil
+}
+
+func servedSpecs() []kms.KeySpec {
+	return slices.DeleteFunc(slices.Clone(kms.KeySpecs), func(s kms.KeySpec) bool { _, served := s.Spec(); return !served })
+}
+
+func showNewKey(v *visit) error {
+	kinds := map[kms.KeyUsage][]kms.KeySpec{}
+	for _, name := range servedSpecs() {
+		spec, _ := name.Spec()
+		for _, usage := range spec.Usages {
+			kinds[usage] = append(kinds[usage], name)
+		}
+	}
+	v.Data["Kinds"], v.Data["Usages"] = kinds, kms.KeyUsages
+	r, _ := newKey(v) // a tag that is half typed is left out
+	v.offer(kms.OpCreateKey, r)
+	return nil
+}
+
+func newKey(v *visit) (r *kms.CreateKeyRequest, err error) {
+	usage, spec, _ := strings.Cut(v.Field("kind"), " ")
+	r = &kms.CreateKeyRequest{AliasName: aliasName(v.Field("alias")), Description: v.Field("description"), KeyUsage: kms.KeyUsage(usage), KeySpec: kms.KeySpec(spec),
+		MultiRegion: v.Field("multi") != ""}
+	r.Tags, err = pairs(v.Text("tags"))
+	return r, err
+}
+
+func aliasName(typed string) string {
+	if typed == "" {
+		return ""
+	}
+	return "alias/" + strings.TrimPrefix(typed, "alias/")
+}
+
+func createKey(v *visit) error {
+	if v.Field("do") != "create" {
+		return nil
+	}
+	r, err := newKey(v)
+	if err != nil {
+		return err
+	}
+	a, err := call[kms.KeyAnswer](v, kms.OpCreateKey, r)
+	if err == nil {
+		v.lead(keyPage(a.Key.ARN), note{Text: "The key is created."})
+	}
+	return err
+}
+
+// describeKey asks for what heads every page of a key.
+func describeKey(v *visit) (*kms.KeyMetadata, error) {
+	if _, err := v.ask("Described", kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: v.q.PathValue("key")}); err != nil {
+		return nil, err
+	}
+	k := &answered[kms.KeyAnswer](v, "Described").Key
+	v.Data["Key"], v.Data["Name"] = k, k.KeyID
+	v.ask("Aliases", kms.OpListAliases, &kms.ListAliasesRequest{KeyID: k.KeyID, Limit: 100})
+	if a := answered[kms.ListAliasesAnswer](v, "Aliases"); a != nil && len(a.Aliases) > 0 {
+		v.Data["Name"] = a.Aliases[0].AliasName
+	}
+	return k, nil
+}
+
+func showKey(v *visit) error {
+	k, err := describeKey(v)
+	if err != nil {
+		return err
+	}
+	key := &kms.KeyRequest{KeyID: k.KeyID}
+	v.ask("Usage", kms.OpGetKeyLastUsage, key)
+	v.ask("Tags", kms.OpListResourceTags, &kms.KeyListRequest{KeyID: k.KeyID})
+	rotation := &kms.KeyRotationStatusAnswer{}
+	if k.KeySpec == kms.SymmetricDefault {
+		v.ask("Rotation", kms.OpGetKeyRotationStatus, key)
+		v.ask("Rotations", kms.OpListKeyRotations, &kms.ListKeyRotationsRequest{KeyID: k.KeyID, Limit: 1000})
+		v.offer(kms.OpRotateKeyOnDemand, key)
+		rotation = answered[kms.KeyRotationStatusAnswer](v, "Rotation")
+	}
+	usage := answered[kms.KeyLastUsageAnswer](v, "Usage")
+	if usage != nil {
+		v.Data["Uses"] = usesChart(usage.UsesByDay, time.Now())
+	}
+	v.Data["Life"] = life(k, answered[kms.ListKeyRotationsAnswer](v, "Rotations"), rotation, usage)
+	return nil
+}
+
+func showKeyAccess(v *visit) error {
+	k, err := describeKey(v)
+	if err != nil {
+		return err
+	}
+	usual := map[kms.KeyUsage]*kms.Operation{kms.OpSign.Usage: kms.OpSign, kms.OpGenerateMac.Usage: kms.OpGenerateMac,
+		kms.OpDeriveSharedSecret.Usage: kms.OpDeriveSharedSecret, kms.OpDecapsulate.Usage: kms.OpDecapsulate}
+	whoCan(v, k.KeyID, cmp.Or(usual[k.KeyUsage], kms.OpDecrypt))
+	v.ask("Grants", kms.OpListGrants, &kms.ListGrantsRequest{KeyID: k.KeyID, Marker: v.Field("grants")})
+	v.ask("Policy", kms.OpGetKeyPolicy, &kms.KeyRequest{KeyID: k.KeyID})
+	return nil
+}
+
+func showRetire(v *visit) error {
+	k, err := describeKey(v)
+	if err != nil {
+		return err
+	}
+	v.ask("Usage", kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: k.KeyID})
+	v.offer(kms.OpDisableKey, &kms.KeyRequest{KeyID: k.KeyID})
+	v.offer(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: k.KeyID, PendingWindowInDays: new(30)})
+	return nil
+}
+
+func changeKey(v *visit) error {
+	id, name := v.q.PathValue("key"), v.Field("name")
+	key, page := &kms.KeyRequest{KeyID: id}, keyPageIn(v.Region(), id)
+	days, _ := strconv.Atoi(v.Field("days")) // the operations refuse 0
+	switch v.Field("do") {
+	case "enable":
+		return v.change(kms.OpEnableKey, key, page, "The key is enabled.")
+	case "disable":
+		return v.change(kms.OpDisableKey, key, page, "The key is disabled.")
+	case "delete":
+		if v.Field("sure") == "" {
+			return kms.Errorf(kms.CodeValidation, "Tick the box to confirm that nothing needs this key any more.")
+		}
+		return v.change(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: id, PendingWindowInDays: &days}, page, "The deletion is scheduled. Until then you can cancel it.")
+	case "keep":
+		return v.change(kms.OpCancelKeyDeletion, key, page, "The deletion is canceled. The key stays disabled until you enable it.")
+	case "rotate":
+		return v.change(kms.OpRotateKeyOnDemand, key, page, "The key is rotated. What it encrypted before still decrypts.")
+	case "schedule":
+		return v.change(kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: id, RotationPeriodInDays: &days}, page, "Automatic rotation is on.")
+	case "unschedule":
+		return v.change(kms.OpDisableKeyRotation, key, page, "Automatic rotation is off.")
+	case "describe":
+		return v.change(kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: id, Description: v.Field("description")}, page, "The description is saved.")
+	case "alias":
+		return v.change(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: aliasName(v.Field("alias")), TargetKeyID: id}, page, "The alias is added.")
+	case "unalias":
+		return v.change(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: name}, page, name+" is removed.")
+	case "tag":
+		return v.change(kms.OpTagResource, &kms.TagResourceRequest{KeyID: id, Tags: map[string]string{v.Field("tag"): v.Field("value")}}, page, "The tag is set.")
+	case "untag":
+		return v.change(kms.OpUntagResource, &kms.UntagResourceRequest{KeyID: id, TagKeys: []string{v.Text("name")}}, page, "The tag "+name+" is removed.")
+	case "revoke":
+		return v.change(kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: id, GrantID: name}, page+"/access", "The grant is revoked.")
+	}
+	return errForm()
+}

@@ -1,0 +1,88 @@
+package console
+
+import (
+	"bytes"
+	"embed"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/status"
+)
+
+//go:embed pages static
+var files embed.FS
+
+// templates has each page inside the layout. They are read at the first visit: most runs of the program are commands.
+var templates = sync.OnceValue(func() map[string]*template.Template {
+	shared := template.Must(template.New("layout.html").Funcs(functions).ParseFS(files, "pages/shared/*.html"))
+	names, _ := fs.Glob(files, "pages/*.html") // the pattern is well formed
+	all := map[string]*template.Template{}
+	for _, name := range names {
+		all[strings.TrimSuffix(path.Base(name), ".html")] = template.Must(template.Must(shared.Clone()).ParseFS(files, name))
+	}
+	return all
+})
+
+func (v *visit) render() {
+	// A note is for the page that a person sees, not for one that a script fetches meanwhile.
+	if v.q.Header.Get("Sec-Fetch-Dest") != "empty" && unpack(noteCookie.get(v), &v.Note) {
+		noteCookie.set(v, "")
+	}
+	code := http.StatusOK
+	if v.Problem != nil {
+		code = door.Status(v.Problem.Code)
+		v.door.Door.Failed(v.w, v.q, v.Problem)
+	}
+	var page bytes.Buffer
+	defer func() { clear(page.Bytes()) }()
+	if err := templates()[v.template].Execute(&page, v); err != nil {
+		v.door.Door.Error(v.w, v.q, err)
+		return
+	}
+	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	v.w.WriteHeader(code)
+	v.w.Write(page.Bytes())
+}
+
+// Remedy says what to do about an error whose message does not.
+func (v *visit) Remedy(e *kms.Error) string {
+	switch class := e.Code.Class(); {
+	case class == kms.ClassDenied && v.Who != nil:
+		return "Ask an administrator of your account for this right, or sign in with a role that has it."
+	case class == kms.ClassNotFound && v.Who != nil:
+		return "Check the name, the region, and the account that you are signed in to."
+	case e.Code == kms.CodeInvalidCiphertext:
+		return "Check that the ciphertext is whole, and that the context is the one that it was encrypted with."
+	case class == kms.ClassUnknown:
+		return "Look whether the change was made before you try again."
+	case class == kms.ClassInternal:
+		return "Give the operator this request id for the node's log: " + v.RequestID()
+	case class == kms.ClassUnavailable && status.Advice[v.Health.Reason] != "":
+		return "Try another node. For the operator: " + status.Advice[v.Health.Reason] + "."
+	case class == kms.ClassUnavailable:
+		return "Try again in a moment, or at another node."
+	}
+	return ""
+}
+
+var staticTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
+
+// serveStatic has browsers ask each time whether a file has changed: during an upgrade, nodes of two releases share a name.
+func serveStatic(w http.ResponseWriter, q *http.Request) {
+	content, err := files.ReadFile("static/" + q.PathValue("file"))
+	if err != nil {
+		http.NotFound(w, q)
+		return
+	}
+	w.Header().Set("Content-Type", staticTypes[path.Ext(q.PathValue("file"))])
+	w.Header().Set("Cache-Control", "no-cache")
+	w.Header().Set("ETag", `"`+digest(string(content))+`"`)
+	http.ServeContent(w, q, "", time.Time{}, bytes.NewReader(content))
+}

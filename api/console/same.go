@@ -1,0 +1,183 @@
+package console
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// same is how a terminal does what a page does.
+type same struct{ Name, Command, Call string }
+
+// commands spells the operations that pages offer. A word in braces is a field of the request. It is left out when it is empty, with
+// the flag before it; after < it goes to standard input.
+var commands = func() map[*kms.Operation]string {
+	all := map[*kms.Operation]string{
+		kms.OpGetSessionToken:  "get-session-token --duration 1h",
+		kms.OpGetClusterStatus: "operator report",
+		kms.OpLookupEvents: "audit search --event {EventName} --principal {Principal} --key {KeyID} --error {ErrorCode} --source {SourceIPAddress} " +
+			"--account {AccountID} --request-id {RequestID} --event-id {EventID} --since {StartTime} --until {EndTime} --read-only={ReadOnly}",
+
+		kms.OpSearchKeys:           "key search {Query} --state {KeyState} --key-spec {KeySpec}",
+		kms.OpCreateKey:            "key create --alias {AliasName} --description {Description} --key-spec {KeySpec} --key-usage {KeyUsage} --tag {Tags} --multi-region={MultiRegion}",
+		kms.OpDescribeKey:          "key describe {KeyID}",
+		kms.OpListAliases:          "alias list --key {KeyID}",
+		kms.OpGetKeyLastUsage:      "key last-usage {KeyID}",
+		kms.OpListResourceTags:     "key tags list {KeyID}",
+		kms.OpGetKeyRotationStatus: "key rotation status {KeyID}",
+		kms.OpListKeyRotations:     "key rotation list {KeyID}",
+		kms.OpRotateKeyOnDemand:    "key rotate {KeyID}",
+		kms.OpDisableKey:           "key disable {KeyID}",
+		kms.OpScheduleKeyDeletion:  "key schedule-deletion {KeyID} --days {PendingWindowInDays}",
+		kms.OpListGrants:           "grant list {KeyID}",
+		kms.OpGetKeyPolicy:         "key policy get {KeyID}",
+		kms.OpPutKeyPolicy:         "key policy put {KeyID} <{Policy}",
+
+		kms.OpEncrypt:     "encrypt {KeyID} --algorithm {EncryptionAlgorithm} --context {EncryptionContext} <{Plaintext}",
+		kms.OpDecrypt:     "decrypt {CiphertextBlob} --key {KeyID} --algorithm {EncryptionAlgorithm} --context {EncryptionContext}",
+		kms.OpSign:        "sign {KeyID} --algorithm {SigningAlgorithm} <{Message}",
+		kms.OpVerify:      "verify {KeyID} {Signature} --algorithm {SigningAlgorithm} <{Message}",
+		kms.OpGenerateMac: "generate-mac {KeyID} --algorithm {MacAlgorithm} <{Message}",
+		kms.OpVerifyMac:   "verify-mac {KeyID} {Mac} --algorithm {MacAlgorithm} <{Message}",
+
+		kms.OpWhoCan:                  "who-can {KeyID} {Action}",
+		kms.OpSimulatePrincipalPolicy: "policy explain --principal {PrincipalARN} --action {Action} --resource {Resource} --context {Context}",
+		kms.OpListAccessKeys:          "access-key list {Name}",
+		kms.OpListGroupsForUser:       "user groups {Name}",
+		kms.OpCreateRole:              "role create {Name} --trust - <{AssumeRolePolicyDocument}",
+		kms.OpUpdateAssumeRolePolicy:  "role trust {Name} <{PolicyDocument}",
+		kms.OpListPolicies:            "policy list",
+		kms.OpGetPolicy:               "policy get {PolicyARN}",
+		kms.OpCreatePolicy:            "policy create {Name} <{PolicyDocument}",
+		kms.OpListEntitiesForPolicy:   "policy entities {PolicyARN}",
+		kms.OpListPolicyVersions:      "policy version list {PolicyARN}",
+		kms.OpGetPolicyVersion:        "policy version get {PolicyARN} {VersionID}",
+		kms.OpCreatePolicyVersion:     "policy version create {PolicyARN} --set-default <{PolicyDocument}",
+	}
+	for noun, kind := range identityKinds {
+		get, _ := getIdentity(noun, "", "")
+		all[get], all[kind.list] = noun+" get {Name}", noun+" list"
+		all[kind.attached], all[kind.inline] = noun+" policy attached {Name}", noun+" policy list {Name}"
+		all[kind.putInline] = noun + " policy put {Name} {PolicyName} <{PolicyDocument}"
+	}
+	return all
+}()
+
+// routes has the last route of each operation: of Decrypt, that is the one with a key.
+var routes = sync.OnceValue(func() map[*kms.Operation]wire.Route {
+	all := map[*kms.Operation]wire.Route{}
+	for _, r := range wire.Routes() {
+		all[r.Operation] = r
+	}
+	return all
+})
+
+// offer shows below the page how a terminal calls an operation.
+func (v *visit) offer(op *kms.Operation, request any) {
+	program, curl := "lockstep", `curl -u "$LOCKSTEP_ACCESS_KEY_ID:$LOCKSTEP_SECRET_ACCESS_KEY"`
+	if region := v.Region(); region != v.door.Regions[0] {
+		program, curl = "LOCKSTEP_REGION="+quote(region)+" "+program, curl+" -H "+quote(wire.HeaderRegion+": "+region)
+	}
+	v.Same = append(v.Same, same{op.Name, commandLine(program, commands[op], request), curl + v.restCall(routes()[op], request)})
+}
+
+// offerSystem is offer for a route that needs no identity.
+func (v *visit) offerSystem(name, command string, body any) {
+	v.Same = append(v.Same, same{name, "lockstep " + command, "curl" + v.restCall(wire.SystemRoute(name), body)})
+}
+
+var placeholder = regexp.MustCompile(` (--[a-z-]+[ =]|<|)\{(\w+)\}`)
+
+func commandLine(program, spelling string, request any) string {
+	input, arguments, dashed := "", "", false
+	rest := placeholder.ReplaceAllStringFunc(" "+spelling, func(found string) (flags string) {
+		m := placeholder.FindStringSubmatch(found)
+		for _, value := range texts(reflect.ValueOf(request).Elem().FieldByName(m[2])) {
+			switch m[1] {
+			case "<":
+				input = "printf %s " + quote(value) + " | "
+			case "":
+				arguments, dashed = arguments+" "+quote(value), dashed || strings.HasPrefix(value, "-")
+			default:
+				flags += " " + m[1] + quote(value)
+			}
+		}
+		return flags
+	})
+	if dashed { // a name must not become a flag
+		arguments = " --" + arguments
+	}
+	return input + program + rest + arguments
+}
+
+// texts returns a field as arguments: none when it is empty, and of a map one for each entry.
+func texts(field reflect.Value) (all []string) {
+	if field.IsZero() {
+		return nil
+	}
+	switch value := reflect.Indirect(field).Interface().(type) {
+	case kms.Sensitive: // the text that the visitor typed into this page
+		return []string{string(value)}
+	case []byte:
+		return []string{base64.StdEncoding.EncodeToString(value)}
+	case map[string]string:
+		for name, one := range value {
+			all = append(all, name+"="+one)
+		}
+	case map[string][]string:
+		for name, list := range value {
+			all = append(all, name+"="+list[0])
+		}
+	default:
+		return []string{fmt.Sprint(value)}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// restCall returns curl's arguments for a request.
+func (v *visit) restCall(route wire.Route, request any) string {
+	address, query := route.Path, []string{}
+	if fields := reflect.Indirect(reflect.ValueOf(request)); fields.Kind() == reflect.Struct {
+		for field, value := range fields.Fields() {
+			if name := field.Tag.Get("path"); name != "" {
+				address = strings.Replace(address, "{"+name+"}", url.PathEscape(value.String()), 1)
+			} else if name := field.Tag.Get("query"); name != "" {
+				query = append(query, name, strings.Join(texts(value), ","))
+			}
+		}
+	}
+	address = " " + quote(v.origin()+link(address, query...))
+	if route.Method == http.MethodGet {
+		return address
+	}
+	body, _ := json.Marshal(request) // every request can be
+	return " -X " + route.Method + address + " -d " + quote(string(body))
+}
+
+var bare = regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`)
+
+// quote makes a text one word of a POSIX shell. Control characters are replaced: pasted, they would be keys pressed in the terminal.
+func quote(text string) string {
+	if bare.MatchString(text) {
+		return text
+	}
+	text = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

@@ -1,0 +1,99 @@
+package console
+
+import (
+	"cmp"
+	"encoding/base64"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+)
+
+// trial is what can be tried with a key: an operation and its counterpart.
+type trial struct {
+	Make, Check *kms.Operation
+	Made        string // what the first one makes
+	Algorithms  any
+}
+
+func showTry(v *visit) error {
+	k, err := describeKey(v)
+	if err != nil {
+		return err
+	}
+	var t trial
+	var first string
+	switch {
+	case len(k.EncryptionAlgorithms) > 0:
+		t, first = trial{kms.OpEncrypt, kms.OpDecrypt, "Ciphertext", k.EncryptionAlgorithms}, string(k.EncryptionAlgorithms[0])
+	case len(k.SigningAlgorithms) > 0:
+		t, first = trial{kms.OpSign, kms.OpVerify, "Signature", k.SigningAlgorithms}, string(k.SigningAlgorithms[0])
+	case len(k.MacAlgorithms) > 0:
+		t, first = trial{kms.OpGenerateMac, kms.OpVerifyMac, "MAC", k.MacAlgorithms}, string(k.MacAlgorithms[0])
+	default:
+		return nil
+	}
+	v.Data["Trial"] = t
+	if requests, err := trials(v, cmp.Or(v.Field("algorithm"), first), cmp.Or(v.Text("text"), "hello")); err == nil {
+		v.offer(t.Make, requests[t.Make])
+		if v.Field("made") != "" {
+			v.offer(t.Check, requests[t.Check])
+		}
+	}
+	return nil
+}
+
+// trials returns what the form asks of each operation.
+func trials(v *visit, algorithm, typed string) (map[*kms.Operation]any, error) {
+	key, text := v.q.PathValue("key"), kms.Sensitive(typed)
+	made, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(v.Field("made")), ""))
+	if err != nil {
+		return nil, kms.Errorf(kms.CodeValidation, "The second box does not hold base64. Paste all of it again, or empty the box.")
+	}
+	context, err := pairs(v.Text("context"))
+	return map[*kms.Operation]any{
+		kms.OpEncrypt:     &kms.EncryptRequest{KeyID: key, Plaintext: text, EncryptionAlgorithm: kms.EncryptionAlgorithm(algorithm), EncryptionContext: context},
+		kms.OpDecrypt:     &kms.DecryptRequest{KeyID: key, CiphertextBlob: made, EncryptionAlgorithm: kms.EncryptionAlgorithm(algorithm), EncryptionContext: context},
+		kms.OpSign:        &kms.SignRequest{KeyID: key, Message: text, SigningAlgorithm: kms.SigningAlgorithm(algorithm)},
+		kms.OpVerify:      &kms.VerifyRequest{KeyID: key, Message: text, Signature: made, SigningAlgorithm: kms.SigningAlgorithm(algorithm)},
+		kms.OpGenerateMac: &kms.GenerateMacRequest{KeyID: key, Message: text, MacAlgorithm: kms.MacAlgorithm(algorithm)},
+		kms.OpVerifyMac:   &kms.VerifyMacRequest{KeyID: key, Message: text, Mac: made, MacAlgorithm: kms.MacAlgorithm(algorithm)},
+	}, err
+}
+
+func tryKey(v *visit) error {
+	requests, err := trials(v, v.Field("algorithm"), v.Text("text"))
+	if err != nil {
+		return err
+	}
+	for op, request := range requests {
+		if op.Name == v.Field("do") {
+			answer, err := v.do(op, request)
+			showTried(v, answer)
+			return err
+		}
+	}
+	return errForm()
+}
+
+func showTried(v *visit, answer any) {
+	defer gate.WipeAnswer(answer)
+	encode := base64.StdEncoding.EncodeToString
+	switch a := answer.(type) {
+	case *kms.EncryptAnswer:
+		v.form.Set("made", encode(a.CiphertextBlob))
+	case *kms.SignAnswer:
+		v.form.Set("made", encode(a.Signature))
+	case *kms.GenerateMacAnswer:
+		v.form.Set("made", encode(a.Mac))
+	case *kms.VerifyAnswer, *kms.VerifyMacAnswer: // a wrong one is an error
+		v.Data["Outcome"] = "Valid: it was made with this key, for this text."
+	case *kms.DecryptAnswer:
+		v.Data["Outcome"], v.Data["Plaintext"] = "It decrypts to:", string(a.Plaintext)
+		if !utf8.Valid(a.Plaintext) || slices.Contains(a.Plaintext, 0) {
+			v.Data["Outcome"], v.Data["Plaintext"] = "It decrypts to bytes that are no text. In base64:", encode(a.Plaintext)
+		}
+	}
+}
