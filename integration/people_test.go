@@ -60,6 +60,8 @@ func (n *tenant) populate(t *testing.T, issuer *oidctest.Issuer) {
 	ca, err := transport.NewCA("of "+n.account, transport.Validity{})
 	check(err)
 	own.account, own.name = n.account, strings.ToLower(rand.Text())
+	_, err = cl.PutSecret(ctx, &kms.PutSecretRequest{Name: "kv/" + own.name, KeyID: own.key, Value: []byte("{}")})
+	check(err)
 	own.issuer = strings.TrimPrefix(issuer.URL(), "https://")
 	own.webToken = issuer.Token(map[string]any{"sub": "somebody", "aud": "lockstep"})
 	for _, name := range []string{own.name, own.name + "-second"} {

@@ -216,6 +216,7 @@ func tries() map[*kms.Operation][]try {
 		},
 	}
 	maps.Copy(all, moreTries())
+	maps.Copy(all, secretTries())
 	all[kms.OpEncrypt] = append(all[kms.OpEncrypt], with("", func(ctx context.Context, cl *client.Client, key string, of *things) error {
 		return failed(cl.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x"), GrantTokens: []string{of.grantToken}}))
 	})...)
@@ -371,7 +372,7 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 // namesNobody are the operations whose request names no object: what they answer is checked instead.
 var namesNobody = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, kms.OpGetCallerIdentity, kms.OpGetSessionToken,
 	kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore, // there are no stores
-	kms.OpDescribeCustomKeyStores,
+	kms.OpDescribeCustomKeyStores, kms.OpUpdateSecret,
 	kms.OpCreateGroup, kms.OpCreatePolicy, kms.OpCreateOIDCProvider, kms.OpCreateTrustAnchor, kms.OpListOIDCProviders, kms.OpListTrustAnchors,
 	kms.OpCreateAccountAlias, kms.OpListAccountAliases, kms.OpDeleteAccountAlias}
 

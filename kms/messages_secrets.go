@@ -62,7 +62,7 @@ type (
 	UpdateSecretRequest struct {
 		Name        string            `json:"-" path:"secret" is:"required,SecretName"`
 		MaxVersions *int              `json:"max_versions,omitempty" is:"noted,SecretVersions"` // a write destroys all but so many versions; 0: none
-		CASRequired *bool             `json:"cas_required,omitempty" is:"noted"`                // writes without cas are refused
+		CASRequired *bool             `json:"cas_required,omitempty"`                           // writes without cas are refused
 		Metadata    map[string]string `json:"metadata,omitzero"`                                // replaces all notes on the secret
 	}
 

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
@@ -25,7 +26,7 @@ import (
 func Bind(t *gate.Table) {
 	t.Takers["SecretName"] = gate.Texted(takeName)
 	t.Uses[kms.OpGetSecret] = gate.Reading(gate.Unchecked, get, gate.Tells(gotElements))
-	t.Uses[kms.OpPutSecret] = gate.Changing(checkPut, put, replayPut, gate.Tells(putElements))
+	t.Uses[kms.OpPutSecret] = gate.Changing(checkPut, put, replayPut, gate.Takes("SecretVersion", takeCAS), gate.Tells(putElements))
 	t.Uses[kms.OpDescribeSecret] = gate.Reading(gate.Unchecked, describe)
 	t.Uses[kms.OpListSecrets] = gate.Reading(gate.Unchecked, list)
 	t.Uses[kms.OpUpdateSecret] = gate.Changing(checkUpdate, update, replay)
@@ -181,7 +182,7 @@ func underKey(r *gate.Request, names []string) ([]string, error) {
 	return kept, nil
 }
 
-func checkUpdate(_ *gate.Request, q *kms.UpdateSecretRequest) error {
+func checkUpdate(r *gate.Request, q *kms.UpdateSecretRequest) error {
 	size, text := 0, true
 	for name, note := range q.Metadata {
 		size += len(name) + len(note)
@@ -189,6 +190,10 @@ func checkUpdate(_ *gate.Request, q *kms.UpdateSecretRequest) error {
 	}
 	if len(q.Metadata) > maxNotes || size > maxNoteBytes || !text {
 		return kms.Errorf(kms.CodeValidation, "A secret's metadata has at most %d named entries, with %d bytes of UTF-8 in all.", maxNotes, maxNoteBytes)
+	}
+	r.NoteMap("metadata", q.Metadata)
+	if q.CASRequired != nil {
+		r.Parameters = append(r.Parameters, audit.Bool("casRequired", *q.CASRequired))
 	}
 	return nil
 }

@@ -1,8 +1,10 @@
 package secrets
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/keys"
 	"github.com/lockstep-kms/lockstep/kms/material"
@@ -73,11 +76,26 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 	return k, err
 }
 
+// takeCAS spells the member's name as requests do.
+func takeCAS(r *gate.Request, m *check.Member, v reflect.Value) error {
+	named := *m
+	named.Name = "cas"
+	return gate.TakeShape(r, &named, v)
+}
+
+// maxDepth is how deeply a value may nest. Answers put it inside objects of their own, and JSON libraries have limits.
+const maxDepth = 64
+
 func checkPut(_ *gate.Request, q *kms.PutSecretRequest) error {
 	if v := jsontext.Value(q.Value); v.Kind() != '{' || !v.IsValid() {
 		return kms.Errorf(kms.CodeValidation, `A secret's value is a JSON object with no name twice, such as {"password":"..."}.`)
 	}
-	return nil
+	for d := jsontext.NewDecoder(bytes.NewBuffer(q.Value)); d.StackDepth() <= maxDepth; { // it reads a Buffer in place, and leaves no copy
+		if _, err := d.ReadToken(); err != nil {
+			return nil // the end
+		}
+	}
+	return kms.Errorf(kms.CodeValidation, "A secret's value is nested at most %d levels deep.", maxDepth)
 }
 
 func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {

@@ -141,6 +141,8 @@ func TestRecordedConnection(t *testing.T) {
 
 // responses are the responseElements of the operations that have any: the names of the members, of objects behind a dot.
 var responses = map[string]string{
+	"GetSecret":                   "version",
+	"PutSecret":                   "version",
 	"AssumeRole":                  "assumedRoleUser.arn assumedRoleUser.assumedRoleId credentials.accessKeyId credentials.expiration",
 	"AssumeRoleWithWebIdentity":   "assumedRoleUser.arn assumedRoleUser.assumedRoleId audience credentials.accessKeyId credentials.expiration provider subjectFromWebIdentityToken",
 	"CancelKeyDeletion":           "keyId",
@@ -182,7 +184,7 @@ var responses = map[string]string{
 	"UpdatePrimaryRegion":         "keyId",
 }
 
-// What changes something, and what gives credentials, tells in the record what came of it; what reads tells nothing.
+// What changes something, and what gives credentials or a secret, tells in the record what came of it; what reads tells nothing.
 func TestResponseElements(t *testing.T) {
 	for _, op := range kms.Operations {
 		w := newWorld(t, twoRegions)

@@ -300,6 +300,12 @@ func TestIdempotency(t *testing.T) {
 			}
 		}
 	}
+	for op, r := range rights {
+		if op.Mutates && op.Resource == kms.ResourceSecret {
+			s := w.topic(t, w.alice, op, "alias/"+op.Name)
+			rows = append(rows, row{w.alice, op, func() any { return r.request(s) }, differing(r, s)})
+		}
+	}
 	seen := map[*kms.Operation]bool{}
 	for _, row := range rows {
 		seen[row.op] = true

@@ -1,0 +1,38 @@
+package cluster
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// Shell runs a script in which 'lockstep' is the product's command line, as the root of the operator account. It stops at the first
+// command that fails, and returns the standard output. The error has the standard error.
+func (c *Cluster) Shell(tb testing.TB, script string, env ...string) (string, error) {
+	tb.Helper()
+	path, err := binary()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	cmd := exec.CommandContext(tb.Context(), "bash", "-eo", "pipefail", "-c", `lockstep() { "$0" "$@"; }; `+script, path)
+	cmd.Env = append(append(cleanEnvironment(), "LOCKSTEP_ADDR="+strings.Join(c.Nodes, ","), "LOCKSTEP_CACERT="+c.CAFile,
+		"LOCKSTEP_ACCESS_KEY_ID="+c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+c.SecretAccessKey, "no_proxy=*", "NO_PROXY=*"), env...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%s: %w: %s", script, err, &stderr)
+	}
+	return string(out), err
+}
+
+// SpareAddress returns a loopback address for a server of the test's own.
+func SpareAddress(tb testing.TB) string {
+	tb.Helper()
+	port, err := basePort()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return fmt.Sprintf("127.0.0.1:%d", port)
+}

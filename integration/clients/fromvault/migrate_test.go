@@ -1,0 +1,200 @@
+// Package fromvault moves keys that Vault's own library has made into a cluster, and uses there what they have encrypted and signed.
+package fromvault
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/vault/sdk/helper/keysutil"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+)
+
+func TestMain(m *testing.M) { cluster.Main(m) }
+
+var (
+	message = []byte("hello")
+	encoded = base64.StdEncoding.EncodeToString(message)
+)
+
+// run runs a script whose VAULT_ADDR is the stand-in, and demands texts in what it prints, wherever its lines break.
+func (v *transit) run(t *testing.T, succeeds bool, script string, texts ...string) {
+	t.Helper()
+	out, err := cluster.Get(t).Shell(t, script, "VAULT_ADDR="+v.url, "VAULT_TOKEN=token")
+	t.Logf("%s\n%s", script, out)
+	if (err == nil) != succeeds {
+		t.Fatalf("it ends with %v", err)
+	}
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(fmt.Sprint(out, err)), " "), text) {
+			t.Errorf("it does not say %q (%v)", text, err)
+		}
+	}
+}
+
+// here writes to the cluster's transit door and returns the data of the answer, or its errors.
+func here(t *testing.T, path string, in object) object {
+	c := cluster.Get(t)
+	q := must(http.NewRequest("PUT", c.Vault[0]+"/v1/transit/"+path, bytes.NewReader(must(json.Marshal(in)))))
+	q.Header.Set("X-Vault-Token", c.VaultToken())
+	r := must(http.DefaultClient.Do(q))
+	defer r.Body.Close()
+	var answer object
+	check(json.NewDecoder(r.Body).Decode(&answer))
+	if data, ok := answer["data"].(object); ok {
+		return data
+	}
+	return answer
+}
+
+type associated []byte
+
+func (a associated) GetAssociatedData() ([]byte, error) { return a, nil }
+
+// decrypts has Vault encrypt with a version, and demands that the key of a name here decrypts that, and what it rewraps of it.
+func decrypts(t *testing.T, p *keysutil.Policy, version int, name string) {
+	t.Helper()
+	in := object{}
+	var context []byte
+	var factories []any
+	if p.Derived {
+		context = []byte("tenant")
+		in["context"] = context
+	}
+	if p.Type.AssociatedDataSupported() && version%2 == 0 {
+		in["associated_data"], factories = []byte("row"), []any{associated("row")}
+	}
+	in["ciphertext"] = must(p.EncryptWithFactory(version, context, nil, encoded, factories...))
+	for _, form := range []string{"Vault's", "rewrapped"} {
+		if got := here(t, "decrypt/"+name, in); got["plaintext"] != encoded {
+			t.Errorf("%s, version %d, %s: %v", name, version, form, got)
+		}
+		in["ciphertext"] = here(t, "rewrap/"+name, in)["ciphertext"]
+	}
+}
+
+func verifies(t *testing.T, p *keysutil.Policy, version int, name string) {
+	t.Helper()
+	in := object{"input": message}
+	if p.Type.SigningSupported() {
+		input := message
+		if digest := sha256.Sum256(message); p.Type.HashSignatureInput() {
+			input = digest[:]
+		}
+		in["signature"] = must(p.Sign(version, nil, input, keysutil.HashTypeSHA2256, "pss", keysutil.MarshalingTypeASN1)).Signature
+	} else {
+		h := hmac.New(sha256.New, must(p.HMACKey(version)))
+		h.Write(message)
+		in["hmac"] = fmt.Sprintf("vault:v%d:%s", version, base64.StdEncoding.EncodeToString(h.Sum(nil)))
+	}
+	if got := here(t, "verify/"+name, in); got["valid"] != true {
+		t.Errorf("%s, version %d: %v", name, version, got)
+	}
+}
+
+func TestEveryTypeByEveryWay(t *testing.T) {
+	v := newTransit(t)
+	counter := v.create(keysutil.PolicyRequest{Name: "counter", Derived: true}, 1)
+	counter.KDF = keysutil.Kdf_hmac_sha256_counter
+	encrypting := []*keysutil.Policy{counter,
+		v.create(keysutil.PolicyRequest{Name: "shop.orders"}, 3),
+		v.create(keysutil.PolicyRequest{Name: "short", KeyType: keysutil.KeyType_AES128_GCM96, Derived: true}, 2),
+		v.create(keysutil.PolicyRequest{Name: "convergent", KeyType: keysutil.KeyType_ChaCha20_Poly1305, Derived: true, Convergent: true}, 2),
+		v.create(keysutil.PolicyRequest{Name: "inbox", KeyType: keysutil.KeyType_RSA2048}, 1)}
+	signing := []*keysutil.Policy{
+		v.create(keysutil.PolicyRequest{Name: "ec", KeyType: keysutil.KeyType_ECDSA_P521}, 2),
+		v.create(keysutil.PolicyRequest{Name: "ed", KeyType: keysutil.KeyType_ED25519}, 1),
+		v.create(keysutil.PolicyRequest{Name: "rsa", KeyType: keysutil.KeyType_RSA2048}, 1),
+		v.create(keysutil.PolicyRequest{Name: "mac", KeyType: keysutil.KeyType_HMAC, KeySize: 64}, 1)}
+	before := v.names()
+	for _, way := range []string{"wrapped", "export", "backup"} {
+		v.run(t, true, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way, "shop.orders aes256-gcm96 3 moved, tested", "new ones are not convergent")
+		for _, p := range encrypting {
+			for n := range p.LatestVersion {
+				decrypts(t, p, n+1, way+p.Name)
+			}
+		}
+		for _, p := range signing {
+			verifies(t, p, p.LatestVersion, way+p.Name)
+		}
+		verifies(t, signing[0], 1, way+"ec-v1")
+	}
+	v.run(t, true, "lockstep migrate vault rsa --prefix backup", "already here")
+	if after := v.names(); !slices.Equal(after, before) {
+		t.Errorf("Vault is left with %v", after)
+	}
+}
+
+func TestRunningAgain(t *testing.T) {
+	v := newTransit(t)
+	p := v.create(keysutil.PolicyRequest{Name: "again"}, 4)
+	p.MinDecryptionVersion, p.MinEncryptionVersion = 3, 3
+	check(p.Persist(ctx, &v.storage))
+	p.MinAvailableVersion = 2 // trimmed
+	check(p.Persist(ctx, &v.storage))
+
+	v.run(t, true, "lockstep migrate vault --dry-run; ! lockstep key describe alias/again", "2 to be moved")
+	v.deny("byok-export")
+	v.run(t, false, "lockstep migrate vault", "permission denied")
+	v.deny("encrypt/")
+	v.run(t, true, "lockstep migrate vault", "2 moved", "Versions below 3 are retired", "not tested")
+	v.deny("")
+	v.run(t, true, "lockstep migrate vault", "2 already here, tested")
+	v.rotate(p)
+	v.run(t, true, "lockstep migrate vault --by backup --retired -o json", `"versions_moved": 2, "versions_present": 2`)
+	p.MinDecryptionVersion, p.MinEncryptionVersion = 2, 2
+	check(p.Persist(ctx, &v.storage))
+
+	here(t, "keys/again/rotate", nil)
+	ours := here(t, "encrypt/again", object{"plaintext": message})["ciphertext"]
+	v.rotate(p)
+	v.run(t, false, "lockstep migrate vault", "other material as version 6", "--prefix")
+	v.run(t, true, "lockstep migrate vault --prefix old-")
+	decrypts(t, p, 6, "old-again")
+	for n := 2; n <= 5; n++ {
+		decrypts(t, p, n, "again")
+	}
+	v.run(t, true, fmt.Sprint("lockstep decrypt --key alias/again ", ours), "hello")
+	if names := v.names(); len(names) != 1 {
+		t.Errorf("Vault is left with %v", names)
+	}
+}
+
+func TestReportOfWhatStays(t *testing.T) {
+	v := newTransit(t)
+	v.create(keysutil.PolicyRequest{Name: "locked"}, 1).Exportable = false
+	v.create(keysutil.PolicyRequest{Name: "ancient", Derived: true, Convergent: true}, 1).ConvergentVersion = 1
+	v.create(keysutil.PolicyRequest{Name: "devices", KeyType: keysutil.KeyType_ED25519, Derived: true}, 1)
+	v.create(keysutil.PolicyRequest{Name: "cmac", KeyType: keysutil.KeyType_AES128_CMAC}, 1)
+	v.create(keysutil.PolicyRequest{Name: "taken"}, 1)
+	p := v.create(keysutil.PolicyRequest{Name: "works", AutoRotatePeriod: 720 * time.Hour}, 1)
+	v.run(t, false, "lockstep key create --alias alias/taken; lockstep migrate vault --by export --hmac", "5 of 6 keys could not be moved",
+		"transit/keys/locked/config exportable=true", "lack their nonce", "derived signing key", "type aes128-cmac", "alias/taken names another key", "every 720 hours")
+	decrypts(t, p, 1, "works")
+	verifies(t, p, 1, "works-hmac")
+}
+
+func TestFiles(t *testing.T) {
+	v := newTransit(t)
+	p := v.create(keysutil.PolicyRequest{Name: "saved", Derived: true}, 2)
+	in := "cd " + t.TempDir() + "\n"
+	v.run(t, true, in+`save() { curl -sf -H "X-Vault-Token: token" $VAULT_ADDR/v1/transit/$1/saved; }
+		save backup > backup.json; jq -r .data.backup backup.json | sed 's/$/\r/' | iconv -t UTF-16 > windows.backup
+		save export/encryption-key > export.json; save keys > key.json; jq 'del(.data.keys["1"])' export.json > latest.json`)
+	v.deny("/")
+	v.run(t, false, in+"lockstep migrate vault --file export.json", "needs the key's current description")
+	v.run(t, false, in+"lockstep migrate vault --file latest.json --file key.json", "no secret key of version 1")
+	v.run(t, true, in+"lockstep migrate vault --file export.json --file key.json", "2 moved")
+	v.run(t, true, in+"lockstep migrate vault --file backup.json", "2 already here")
+	v.run(t, true, in+"lockstep migrate vault --file windows.backup", "2 already here")
+	v.run(t, true, "echo "+must(p.Encrypt(1, message, nil, encoded))+" | lockstep decrypt --key alias/saved --context vault:context="+encoded, "hello")
+}

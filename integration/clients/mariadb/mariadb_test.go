@@ -1,0 +1,264 @@
+// Package mariadb runs Debian's MariaDB with encrypted tables against a cluster, set up by the code blocks of docs/databases.md.
+package mariadb
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
+)
+
+func TestMain(m *testing.M) { cluster.Main(m) }
+
+// site is a cluster, a load balancer and a database.
+type site struct {
+	*testing.T
+	cluster       *cluster.Cluster
+	dir, balancer string
+	server        *process
+}
+
+type process struct {
+	*exec.Cmd
+	ended chan struct{}
+}
+
+func (p *process) stop(signal os.Signal) {
+	p.Process.Signal(signal)
+	<-p.ended
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *site) read(path string) string {
+	s.Helper()
+	b, err := os.ReadFile(path)
+	s.must(err)
+	return string(b)
+}
+
+// block returns the code block of a page that has the marker.
+func (s *site) block(page, marker string) string {
+	s.Helper()
+	for i, part := range strings.Split(s.read("../../../docs/"+page), "```") {
+		if _, code, _ := strings.Cut(part, "\n"); i%2 == 1 && strings.Contains(code, marker) {
+			return code
+		}
+	}
+	s.Fatalf("%s has no block with %q", page, marker)
+	return ""
+}
+
+func (s *site) shell(script string) string {
+	s.Helper()
+	c := s.cluster
+	out, err := c.Shell(s, script, "VAULT_ADDR="+c.Vault[0], "VAULT_TOKEN="+c.VaultToken(), "CURL_CA_BUNDLE="+c.CAFile)
+	s.must(err)
+	return strings.TrimSpace(out)
+}
+
+func (s *site) await(what string, done func() bool) {
+	s.Helper()
+	for tick, end := time.Tick(100*time.Millisecond), time.Now().Add(2*time.Minute); !done(); <-tick {
+		if time.Now().After(end) {
+			s.Fatalf("waited in vain for %s", what)
+		}
+	}
+}
+
+// spawn starts a program of /usr/sbin with a new log.
+func (s *site) spawn(program string, args ...string) *process {
+	log, err := os.Create(s.path(program + ".log"))
+	s.must(err)
+	defer log.Close()
+	p := &process{exec.Command("/usr/sbin/"+program, args...), make(chan struct{})}
+	p.Env, p.Stdout, p.Stderr = []string{}, log, log
+	s.must(p.Start())
+	go func() { p.Wait(); close(p.ended) }()
+	s.Cleanup(func() { p.stop(os.Kill) })
+	return p
+}
+
+func (s *site) try(statements string) (string, error) {
+	out, err := exec.Command("mariadb", "--no-defaults", "--socket", s.path("socket"), "-BNe", statements).CombinedOutput()
+	return strings.TrimSpace(string(out)), err
+}
+
+func (s *site) sql(statements string) string {
+	s.Helper()
+	out, err := s.try(statements)
+	if err != nil {
+		s.Fatalf("%s: %s", statements, out)
+	}
+	return out
+}
+
+// starts starts the database and reports whether it came up.
+func (s *site) starts() (up bool) {
+	s.Helper()
+	s.server = s.spawn("mariadbd", "--defaults-file="+s.path("my.cnf"))
+	s.await("MariaDB", func() bool {
+		select {
+		case <-s.server.ended:
+			return true
+		default:
+			_, err := s.try("SELECT 1")
+			up = err == nil
+			return up
+		}
+	})
+	return up
+}
+
+// restart stops the database if it runs, and starts it once the load balancer sends requests to serving nodes only.
+func (s *site) restart(signal os.Signal) {
+	s.Helper()
+	if s.server != nil {
+		s.server.stop(signal)
+	}
+	s.await("the load balancer", func() bool {
+		_, err := s.cluster.Shell(s, `for n in 1 2 3; do curl -sf --cacert "$LOCKSTEP_CACERT" https://`+s.balancer+"/v1/sys/health; done")
+		return err == nil
+	})
+	if !s.starts() {
+		s.Fatal("MariaDB does not start")
+	}
+}
+
+func newSite(t *testing.T) *site {
+	for _, file := range []string{"/usr/lib/mysql/plugin/hashicorp_key_management.so", "/usr/sbin/haproxy", "/usr/bin/jq"} {
+		if _, err := os.Stat(file); err != nil && os.Getenv("CI") == "true" {
+			t.Fatal(err)
+		} else if err != nil {
+			t.Skipf("install mariadb-plugin-hashicorp-key-management, haproxy and jq: %v", err)
+		}
+	}
+	c := cluster.Start(t, cluster.Options{TLS: true})
+	s := &site{T: t, cluster: c, dir: t.TempDir(), balancer: cluster.SpareAddress(t)}
+	printed := strings.Fields(s.shell(s.block("databases.md", "user create")))
+	names := []string{"TOKEN", printed[len(printed)-1], "/etc/lockstep/ca.pem", c.CAFile, "127.0.0.1:8400", s.balancer, "kms.example.com:8400", s.balancer}
+	for i, url := range c.Vault {
+		names = append(names, fmt.Sprintf("kms%d.example.com:8400", i+1), strings.TrimPrefix(url, "https://"))
+	}
+	me, err := user.Current()
+	s.must(err)
+	// The newest version is asked for five times a second, not once a minute.
+	own := fmt.Sprintf("user=%s\ndatadir=%s\nsocket=%s\n", me.Username, s.path("data"), s.path("socket")) + `skip-networking
+skip-grant-tables
+innodb-log-file-size=8M
+innodb-buffer-pool-size=32M
+innodb-encryption-rotation-iops=10000
+hashicorp-key-management-cache-version-timeout=200
+`
+	for name, text := range map[string]string{"my.cnf": s.block("databases.md", "[mariadb]") + own, "haproxy.cfg": s.block("databases.md", "mode tcp")} {
+		if text = strings.NewReplacer(names...).Replace(text); strings.Contains(text, "example.com") {
+			t.Fatalf("%s names a host that is not the test's", name)
+		}
+		s.must(os.WriteFile(s.path(name), []byte(text), 0o600))
+	}
+	s.must(os.Mkdir(s.path("data"), 0o700))
+	s.spawn("haproxy", "-db", "-f", s.path("haproxy.cfg"))
+	t.Cleanup(func() {
+		if log, _ := os.ReadFile(s.path("mariadbd.log")); t.Failed() {
+			t.Logf("MariaDB's log:\n%.6000s", log)
+		}
+	})
+	return s
+}
+
+func TestMariaDB(t *testing.T) {
+	s := newSite(t)
+	c := s.cluster
+	if out := s.shell(s.block("secrets.md", "secret put")); strings.Count(out, "correct horse") != 2 {
+		t.Errorf("the example of secrets.md prints %s", out)
+	}
+	s.shell("lockstep key create --alias alias/cards; lockstep secret put mariadb/7 --random data --key alias/cards")
+	s.restart(nil)
+	s.sql(`CREATE DATABASE shop; USE shop; CREATE TABLE orders (v TEXT);
+		CREATE TABLE cards (v TEXT) ENCRYPTED=YES ENCRYPTION_KEY_ID=7; CREATE TABLE plain (v TEXT) ENCRYPTED=NO`)
+	const canary = "a row of the shop"
+	rows := 0
+	works := func(when string) {
+		t.Helper()
+		t.Log(when)
+		rows += 100
+		for _, table := range []string{"orders", "cards", "plain"} {
+			got := s.sql(fmt.Sprintf(`USE shop; INSERT INTO %s SELECT '%s' FROM seq_1_to_100; FLUSH TABLES %[1]s FOR EXPORT; UNLOCK TABLES;
+				SELECT COUNT(*) FROM %[1]s WHERE v = '%[2]s'`, table, canary))
+			if readable := strings.Contains(s.read(s.path("data/shop/"+table+".ibd")), canary); got != fmt.Sprint(rows) || readable != (table == "plain") {
+				t.Fatalf("%s has %s of %d rows; its file shows them: %v", table, got, rows, readable)
+			}
+		}
+	}
+	works("at first")
+	s.server.stop(syscall.SIGTERM)
+	s.must(os.CopyFS(s.path("backup"), os.DirFS(s.path("data"))))
+	s.restart(os.Kill)
+
+	leader := slices.Index(c.Nodes, s.shell(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`))
+	c.Kill(t, leader)
+	works("the leader is killed")
+	s.restart(os.Kill)
+	works("the database has crashed, too")
+	c.Restart(t, leader)
+
+	s.shell("lockstep key rotate alias/kv/mariadb\n" + strings.Repeat(s.block("databases.md", "--random data\n"), 11)) // more than Vault keeps
+	s.await("the rotation", func() bool {
+		return strings.Contains(s.sql(s.block("databases.md", "MIN_KEY_VERSION")), "shop/orders\t12\t12")
+	})
+	s.restart(syscall.SIGTERM)
+	works("after a rotation and a restart")
+
+	s.server.stop(syscall.SIGTERM)
+	s.shell("lockstep key disable alias/kv/mariadb --wait all")
+	if s.starts() {
+		t.Fatal("MariaDB starts without key 1")
+	}
+	s.shell("lockstep key enable alias/kv/mariadb; lockstep key disable alias/cards --wait all")
+	s.restart(os.Kill)
+	out, err := s.try("SELECT * FROM shop.cards")
+	t.Log("without its key: ", out)
+	if log := s.read(s.path("mariadbd.log")); err == nil || !strings.Contains(log, "is corrupted. Please drop the table") {
+		t.Errorf("the page's warning is out of date")
+	}
+	s.await("the refusal's record", func() bool {
+		return strings.Contains(s.shell("lockstep audit search --event GetSecret"), "key_disabled")
+	})
+	s.shell("lockstep key enable alias/cards")
+	s.restart(syscall.SIGTERM)
+	works("the key is back")
+
+	s.server.stop(syscall.SIGTERM)
+	s.must(os.RemoveAll(s.path("data")))
+	s.must(os.Rename(s.path("backup"), s.path("data")))
+	s.restart(os.Kill)
+	rows = 100
+	works("from a backup that needs the first version")
+
+	// Straight to one node, as if the load balancer had not noticed yet that it is sealed.
+	s.must(os.WriteFile(s.path("my.cnf"), []byte(strings.Replace(s.read(s.path("my.cnf")), "https://"+s.balancer, c.Vault[0], 1)), 0o600))
+	s.restart(syscall.SIGTERM)
+	works("without the load balancer")
+	s.shell("lockstep operator seal --cluster")
+	s.sql("SET GLOBAL hashicorp_key_management_cache_version_timeout = 0")
+	works("the cluster is sealed")
+	s.server.stop(os.Kill)
+	if s.starts() {
+		t.Fatal("MariaDB starts while the cluster is sealed")
+	}
+}
