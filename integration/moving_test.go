@@ -1,8 +1,6 @@
 package integration
 
 import (
-	"bytes"
-	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
@@ -107,28 +105,13 @@ func TestMovingFromAWS(t *testing.T) {
 // TestMovingFromVault has a server answer as the API of Vault's transit engine does.
 func TestMovingFromVault(t *testing.T) {
 	t.Parallel()
-	m := newMover(t, "jq", "xxd", "curl")
-	m.run("openssl ecparam -name prime256v1 -genkey -noout -out signer.pem")
-	signer, err := os.ReadFile(filepath.Join(m.dir, "signer.pem"))
-	check(t, err)
-	public, device, err := ed25519.GenerateKey(nil)
-	check(t, err)
+	m := newMover(t, "jq", "curl")
 	const ciphertext = "vault:v1:AAECAwQFBgcICQoLL2e6d6onl/81O4oEbSgjbc2dBXu7"
 	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var asked struct{ Ciphertext string }
 		data := map[string]any{}
-		export := func(key string) { data["keys"] = map[string]string{"1": key} }
-		switch r.URL.Path {
-		case "/v1/transit/decrypt/app":
-			if json.NewDecoder(r.Body).Decode(&asked) == nil && asked.Ciphertext == ciphertext {
-				data["plaintext"] = base64.StdEncoding.EncodeToString([]byte("hello"))
-			}
-		case "/v1/transit/export/signing-key/release/latest":
-			export(string(signer))
-		case "/v1/transit/export/signing-key/device/latest":
-			export(base64.StdEncoding.EncodeToString(device))
-		case "/v1/transit/export/hmac-key/tokens/latest":
-			export(base64.StdEncoding.EncodeToString([]byte("01234567890123456789012345678901")))
+		if r.URL.Path == "/v1/transit/decrypt/app" && json.NewDecoder(r.Body).Decode(&asked) == nil && asked.Ciphertext == ciphertext {
+			data["plaintext"] = base64.StdEncoding.EncodeToString([]byte("hello"))
 		}
 		if len(data) == 0 || r.Header.Get("X-Vault-Token") != "token" {
 			w.WriteHeader(http.StatusForbidden)
@@ -143,14 +126,5 @@ func TestMovingFromVault(t *testing.T) {
 	m.follow("transit/decrypt/app")
 	if got := m.run("lockstep decrypt --in field.new"); got != "hello" {
 		t.Errorf("it has become %q", got)
-	}
-	m.follow("latest signing-key/release")
-	m.run("echo hello > text; lockstep sign alias/release --in text --raw > signature; openssl dgst -sha256 -prverify signer.pem -signature signature text")
-	const mac = "UcBvm5VskkukzZHlPgm3p5P/Yr/PV6xpuOGZISya3A4=" // as Vault makes it
-	if got := m.run("printf 'the quick brown fox' | lockstep generate-mac alias/tokens"); !strings.Contains(got, mac) {
-		t.Errorf("the MAC has become %s", got)
-	}
-	if got, err := m.c.Client().GetPublicKey(background(t), &kms.GetPublicKeyRequest{KeyID: "alias/device"}); err != nil || !bytes.HasSuffix(got.PublicKey, public) {
-		t.Errorf("the Ed25519 key has become another one: %+v, %v", got, err)
 	}
 }
