@@ -19,6 +19,14 @@ type Result struct {
 	Msg    string     `cbor:"5,keyasint,omitempty"`
 }
 
+// gathers reports whether the next batch should grow before it leaves. Every batch costs every node a write to its disk, whatever is in it.
+// So under load a small one does not follow larger ones, unless their answer is slow to come. A few callers never wait.
+func (pr *Proposer) gathers() bool {
+	waiting, _ := pr.queue.depth()
+	underway := int(pr.underway.Load())
+	return underway >= maxForwards && waiting < underway && pr.cfg.Boot()-pr.forwarded < rpc.RetryGap
+}
+
 // forward sends a batch to the leader and settles it.
 func (pr *Proposer) forward(leader string, batch []*pending) {
 	ctx, cancel := context.WithTimeout(pr.ctx, pr.cfg.Timeout)

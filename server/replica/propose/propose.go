@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -56,6 +57,9 @@ type Proposer struct {
 	yields   yields        // what the leader's own transactions wait for
 	flights  chan flight   // entries given to Raft, in order
 	forwards chan struct{} // a token for each batch on its way to the leader
+
+	underway  atomic.Int64  // transactions in those batches
+	forwarded time.Duration // when the last one left, by Boot; the dispatcher's own
 }
 
 // New makes a Proposer that works until ctx ends, once Run is called.
@@ -184,7 +188,7 @@ func (pr *Proposer) send() bool {
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name))
 	}
 	leader := pr.cfg.Leader()
-	if leader == "" || leader == pr.cfg.Name {
+	if leader == "" || leader == pr.cfg.Name || pr.gathers() {
 		return false
 	}
 	select {
@@ -197,8 +201,11 @@ func (pr *Proposer) send() bool {
 		<-pr.forwards
 		return false
 	}
+	pr.underway.Add(int64(len(batch)))
+	pr.forwarded = pr.cfg.Boot()
 	go func() {
 		pr.forward(leader, batch)
+		pr.underway.Add(-int64(len(batch)))
 		<-pr.forwards
 		pr.queue.nudge()
 	}()

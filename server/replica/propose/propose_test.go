@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -174,5 +175,49 @@ func TestForwardsDoNotHoldUpALeader(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Error("it waits for the leader that hangs")
 		}
+	})
+}
+
+func TestSmallBatchWaitsBehindLargerOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun, sent, answer := time.Now(), make(chan int, 100), make(chan struct{})
+		pr := New(t.Context(), Config{
+			Name: "a", Boot: func() time.Duration { return time.Since(begun) }, Timeout: time.Hour,
+			Leads: func() func() int64 { return nil }, Leader: func() string { return "b" },
+			Forward: func(_ context.Context, _ string, txns [][]byte) ([]Result, error) {
+				sent <- len(txns)
+				<-answer
+				return make([]Result, len(txns)), nil
+			},
+		})
+		go pr.Run()
+		defer close(answer)
+		come := func(n int, want ...int) {
+			t.Helper()
+			batch := make([]*pending, n)
+			for i := range batch {
+				batch[i] = newPending(nil, nil)
+			}
+			if err := pr.queue.push(false, batch...); err != nil {
+				t.Fatal(err)
+			}
+			var got []int
+			for synctest.Wait(); len(sent) > 0; {
+				got = append(got, <-sent)
+			}
+			if !slices.Equal(got, want) {
+				t.Fatalf("batches of %v left, want %v", got, want)
+			}
+		}
+		come(10, 10)
+		come(1)
+		answer <- struct{}{}
+		come(0, 1) // nothing is under way any more
+		come(9, 9)
+		come(9)
+		come(1, 10) // as many as are under way
+		come(1)
+		<-time.After(rpc.RetryGap)
+		come(0, 1) // the leader is slow
 	})
 }
