@@ -38,7 +38,7 @@ var imports = map[string][]string{
 	"trace":      {},
 	"stream":     {},
 	"text":       {},
-	"awsenv":     {"text"},
+	"awsenv":     {"text", "kms"},
 
 	"transport":       {"trace", "text"},
 	"fsm":             {"storage"},
@@ -105,7 +105,7 @@ var imports = map[string][]string{
 
 	"cmd/lockstep": {"status", "text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
 		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/secretcmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",
-		"cmd/lockstep/internal/statuscmd", "cmd/lockstep/internal/migratecmd"},
+		"cmd/lockstep/internal/statuscmd", "cmd/lockstep/internal/migratecmd", "cmd/lockstep/internal/kubecmd", "cmd/lockstep/internal/volumecmd"},
 	"cmd/lockstep/internal/auditcmd":  {"text", "api/client", "kms", "audit/chain", "audit/verify", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/cli":       {"text", "api/client", "transport", "kms"},
 	"cmd/lockstep/internal/dev":       {"text", "platform", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli"},
@@ -115,7 +115,7 @@ var imports = map[string][]string{
 	"cmd/lockstep/internal/secretcmd": {"api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/iamcmd":    {"auth/vocabulary", "api/client", "kms", "auth/policy", "cmd/lockstep/internal/cli"},
 
-	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "cmd/lockstep/internal/keycmd", "api/client", "kms", "cmd/lockstep/internal/cli"},
+	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "auth/policy", "auth/policy", "cmd/lockstep/internal/keycmd", "api/client", "kms", "cmd/lockstep/internal/cli"},
 
 	// importable fakes and harnesses, for tests only
 	"kms/service/servicetest": {"*"},

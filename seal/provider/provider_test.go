@@ -42,8 +42,8 @@ func TestAddresses(t *testing.T) {
 	}
 	for key, endpoint := range map[string]string{"k": "https://kms.us-east-1.amazonaws.com", "arn:aws:kms:eu-west-1:111122223333:key/x": "https://kms.eu-west-1.amazonaws.com",
 		"arn:aws-cn:kms:cn-north-1:111122223333:key/x": "https://kms.cn-north-1.amazonaws.com.cn"} {
-		if k, err := newKMS(key, none); err != nil || k.endpoint != endpoint {
-			t.Errorf("%s is asked at %s, %v", key, k.endpoint, err)
+		if k, err := newKMS(key, none); err != nil || k.Endpoint != endpoint {
+			t.Errorf("%s is asked at %s, %v", key, k.Endpoint, err)
 		}
 	}
 }

@@ -1,0 +1,154 @@
+package awsenv
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const patience = 10 * time.Second // with one call
+
+// KMS makes signed calls to AWS KMS, or to what speaks like it.
+type KMS struct {
+	Endpoint string
+
+	region    string
+	maxAnswer int64
+	env       Env
+	kept      *http.Client // nil: each request has a client of its own
+}
+
+// KMS returns a client for a region that takes answers of less than maxAnswer bytes. It does not connect.
+func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
+	k := &KMS{Endpoint: env.Endpoint("KMS"), region: region, maxAnswer: maxAnswer, env: env}
+	if k.Endpoint == "" {
+		k.Endpoint = "https://kms." + region + ".amazonaws.com"
+		if strings.HasPrefix(region, "cn-") {
+			k.Endpoint += ".cn"
+		}
+	}
+	u, err := url.Parse(k.Endpoint)
+	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
+		return nil, errors.New("AWS_ENDPOINT_URL_KMS is no URL such as https://kms.example.com:8200")
+	}
+	if ip := net.ParseIP(u.Hostname()); u.Scheme == "http" && u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return nil, errors.New("AWS_ENDPOINT_URL_KMS: keys do not travel over plain HTTP; use https")
+	}
+	return k, nil
+}
+
+// KeepConnections prepares k for many calls. Without it, each reads AWS_CA_BUNDLE anew, so that a node can start before that file exists.
+func (k *KMS) KeepConnections() (err error) {
+	k.kept, err = k.client(true)
+	return err
+}
+
+func (k *KMS) client(keepAlive bool) (*http.Client, error) {
+	if k.kept != nil {
+		return k.kept, nil
+	}
+	client, err := k.env.Client()
+	if err != nil {
+		return nil, err
+	}
+	transport := client.GetTransport()
+	transport.DisableKeepAlives = !keepAlive
+	// A redirect would take the key to somebody else.
+	return &http.Client{Transport: transport, Timeout: patience, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
+}
+
+// Do sends a request as it is.
+func (k *KMS) Do(q *http.Request) (*http.Response, error) {
+	c, err := k.client(false)
+	if err != nil {
+		return nil, err
+	}
+	return c.Do(q)
+}
+
+// Call makes one request, and leaves retries to the caller. If the service refuses, the error wraps a *Refusal.
+func (k *KMS) Call(ctx context.Context, operation string, request, answer any) error {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	defer clear(body)
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(k.Endpoint, "/")+"/", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	q.Header.Set("Content-Type", "application/x-amz-json-1.1")
+	q.Header.Set("X-Amz-Target", "TrentService."+operation)
+	credentials, err := k.env.Retrieve(ctx)
+	if err != nil {
+		return err
+	}
+	hash := sha256.Sum256(body)
+	if err := v4.NewSigner().SignHTTP(ctx, credentials, q, hex.EncodeToString(hash[:]), "kms", k.region, time.Now()); err != nil {
+		return err
+	}
+	if err := k.exchange(q, answer); err != nil {
+		return fmt.Errorf("%s at %s: %w", operation, k.Endpoint, err)
+	}
+	return nil
+}
+
+func (k *KMS) exchange(q *http.Request, answer any) error {
+	got, err := k.Do(q)
+	if u, ok := errors.AsType[*url.Error](err); ok {
+		return u.Err // without the URL, which Call names
+	} else if err != nil {
+		return err
+	}
+	defer got.Body.Close()
+	raw := bytes.NewBuffer(make([]byte, 0, 16<<10)) // an answer with a plaintext fits, so growing leaves no copy of one
+	n, err := raw.ReadFrom(io.LimitReader(got.Body, k.maxAnswer))
+	defer clear(raw.Bytes())
+	switch {
+	case err != nil:
+		return err
+	case n == k.maxAnswer:
+		return errors.New("the answer is too long")
+	case got.StatusCode != http.StatusOK:
+		return refusal(got, raw.Bytes())
+	case json.Unmarshal(raw.Bytes(), answer) != nil:
+		return errors.New("the answer is not one of AWS KMS")
+	}
+	return nil
+}
+
+// Refusal is an answer other than success.
+type Refusal struct {
+	Status int
+	Type   string // such as "AccessDeniedException"; "" if the answer names none
+	text   string
+}
+
+// Error says what the service says.
+func (r *Refusal) Error() string { return r.text }
+
+func refusal(got *http.Response, body []byte) *Refusal {
+	var said struct {
+		Type    string `json:"__type"`
+		Message string `json:"message"`
+	}
+	if json.Unmarshal(body, &said) != nil || said.Type == "" {
+		return &Refusal{Status: got.StatusCode, text: kms.Printable(got.Status)}
+	}
+	name := kms.Printable(said.Type[strings.LastIndexByte(said.Type, '#')+1:])
+	return &Refusal{Status: got.StatusCode, Type: name, text: strings.TrimSuffix(name+": "+kms.Printable(said.Message), ": ")}
+}
