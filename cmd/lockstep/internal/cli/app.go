@@ -139,15 +139,36 @@ func (a *App) Connect() (*client.Client, error) { return a.ConnectTo(a.Addrs()) 
 
 // ConnectTo returns a client of these nodes.
 func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
-	if err := a.CheckOutput(); err != nil {
-		return nil, err
-	}
-	tlsConfig, err := a.tls()
+	cfg, err := a.ClientConfig()
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.New(client.Config{
-		Addrs:           addrs,
+	cfg.Addrs = addrs
+	c, err := client.New(cfg)
+	if err != nil {
+		return nil, WrongUse(err)
+	}
+	return c, nil
+}
+
+// ConnectIn returns a client of all nodes for a region, whichever one the flags name.
+func (a *App) ConnectIn(region string) (*client.Client, error) {
+	there := *a
+	there.region = region
+	return there.Connect()
+}
+
+// ClientConfig returns what flags and variables say about the cluster. It reads the certificate files anew.
+func (a *App) ClientConfig() (client.Config, error) {
+	if err := a.CheckOutput(); err != nil {
+		return client.Config{}, err
+	}
+	tlsConfig, err := a.tls()
+	if err != nil {
+		return client.Config{}, err
+	}
+	return client.Config{
+		Addrs:           a.Addrs(),
 		AccessKeyID:     a.Env("LOCKSTEP_ACCESS_KEY_ID"),
 		SecretAccessKey: a.Env("LOCKSTEP_SECRET_ACCESS_KEY"),
 		SessionToken:    a.Env("LOCKSTEP_SESSION_TOKEN"),
@@ -156,11 +177,7 @@ func (a *App) ConnectTo(addrs []string) (*client.Client, error) {
 		TLS:             tlsConfig,
 		Timeout:         a.timeout,
 		UserAgent:       "lockstep-cli/" + a.Version,
-	})
-	if err != nil {
-		return nil, WrongUse(err)
-	}
-	return c, nil
+	}, nil
 }
 
 func (a *App) tls() (*tls.Config, error) {

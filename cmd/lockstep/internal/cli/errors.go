@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/text"
 )
 
@@ -51,4 +53,12 @@ func (a *App) Remedy(err error) error {
 func OneLine(err error) string {
 	line := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 	return string(text.Shown([]byte(line)))
+}
+
+// Passing reports whether err says that the cluster cannot be reached or cannot serve at present, as opposed to refusing the request.
+func Passing(err error) bool {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Status == http.StatusTooManyRequests || e.Status >= http.StatusInternalServerError
+	}
+	return errors.As(err, new(*url.Error))
 }
