@@ -60,10 +60,10 @@ func (m *mover) follow(text string) {
 
 func (m *mover) run(commands string) string {
 	m.t.Helper()
-	cmd := exec.CommandContext(m.t.Context(), "bash", "-ec", `aws() { command aws --endpoint-url "$AWS" "$@"; }`+"\n"+commands) // old versions know no variable for it
+	cmd := exec.CommandContext(m.t.Context(), "bash", "-ec", commands)
 	cmd.Dir, cmd.Env = m.dir, m.env
 	out, err := cmd.CombinedOutput()
-	if err != nil || strings.Contains(string(out), "not moved") {
+	if err != nil {
 		m.t.Fatalf("%s\n%v: %s", commands, err, out)
 	}
 	return string(out)
@@ -77,9 +77,9 @@ func (m *mover) file(name string, content []byte) {
 // TestMovingFromAWS has another region of the cluster be AWS KMS, whose protocol it speaks.
 func TestMovingFromAWS(t *testing.T) {
 	t.Parallel()
-	m := newMover(t, "aws")
-	m.env = append(m.env, "AWS="+m.c.Nodes[0].APIAddr, "AWS_ACCESS_KEY_ID="+m.c.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+m.c.SecretAccessKey,
-		"AWS_DEFAULT_REGION=eu-west-1", "AWS_REGION=eu-west-1", "AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE="+os.DevNull, "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "NO_PROXY=*")
+	m := newMover(t, "openssl")
+	m.env = append(m.env, "AWS_ENDPOINT_URL_KMS="+m.c.Nodes[0].APIAddr, "AWS_ACCESS_KEY_ID="+m.c.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+m.c.SecretAccessKey,
+		"AWS_REGION=eu-west-1", "AWS_SESSION_TOKEN=")
 	there := m.c.Nodes[0].ClientWith(client.Config{AccessKeyID: m.c.AccessKeyID, SecretAccessKey: m.c.SecretAccessKey, Region: "eu-west-1"})
 	for _, r := range []kms.CreateKeyRequest{
 		{AliasName: "alias/app"},
@@ -92,10 +92,12 @@ func TestMovingFromAWS(t *testing.T) {
 	check(t, err)
 	m.file("first.key", made.CiphertextBlob)
 
-	m.follow("lockstep key create")
+	m.follow("lockstep migrate aws --dry-run")
 	m.run("openssl ecparam -name prime256v1 -genkey -noout -out signer.pem")
 	m.follow("lockstep key import alias/signer")
-	m.follow("aws kms decrypt")
+	m.follow("re-encrypt --context")
+	m.run(`echo '{"ciphertext": "'$(base64 -w0 first.key)'", "encryption_context": {"app": "shop"}}' > rows.jsonl`)
+	m.follow("re-encrypt --lines")
 	if got := m.run("lockstep decrypt --key alias/app --context app=shop --in first.key.new"); got != string(made.Plaintext) {
 		t.Errorf("the data key has become another one, of %d bytes", len(got))
 	}

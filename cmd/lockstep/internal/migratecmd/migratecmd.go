@@ -18,7 +18,6 @@ func Command(app *cli.App) *cobra.Command {
 	a := commands{app}
 	cmd := cli.Group("migrate", "Move keys here from another service",
 		`Moves keys from another service into this cluster, and reports what could not
-come along. The keys at the source keep working.`, a.vault())
-	cmd.Example = "  lockstep migrate --help"
+come along. The keys at the source keep working.`, a.aws(), a.vault())
 	return a.ClientFlags(cmd)
 }

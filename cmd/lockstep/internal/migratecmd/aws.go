@@ -1,0 +1,142 @@
+package migratecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/awsenv"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+func (a commands) aws() *cobra.Command {
+	m := &awsMigration{app: a.App}
+	var keys []string
+	cmd := &cobra.Command{Use: "aws", Short: "Recreate the keys of an AWS account here", Args: cli.Exactly(),
+		Long: `Reads the customer managed keys in one region of an AWS account, and creates keys
+here with the same spec, policy, aliases, tags, grants, rotation and state. AWS
+exports no key material, so the new keys have their own: move ciphertexts with
+'lockstep migrate aws re-encrypt'. Nothing at AWS is changed.
+
+It is safe to run again: it completes unfinished keys and leaves the rest alone.
+The exit status is 1 if a key has problems.
+
+AWS is reached with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and
+if they are set, AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and AWS_CA_BUNDLE.`,
+		Example: "  lockstep migrate aws --dry-run\n  lockstep migrate aws\n  lockstep migrate aws --key alias/app --key alias/signer",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return m.run(cmd.Context(), keys) },
+	}
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "only this key of AWS, by id, ARN or alias; repeatable")
+	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "read and report, but create nothing")
+	cmd.Flags().BoolVar(&m.defaultPolicy, "default-policy", false, "give new keys the default key policy instead of their own")
+	cmd.AddCommand(a.awsReEncrypt())
+	return cli.Calls(cmd, kms.OpGetCallerIdentity.Name, kms.OpGetResources.Name, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpReplicateKey.Name,
+		kms.OpGetKeyRotationStatus.Name, kms.OpEnableKeyRotation.Name, kms.OpListGrants.Name, kms.OpCreateGrant.Name, kms.OpDisableKey.Name,
+		kms.OpCreateAlias.Name, kms.OpTagResource.Name)
+}
+
+// awsFatal reports whether err would come again for every further key or ciphertext.
+func awsFatal(err error) bool {
+	return errors.As(err, new(awsDown)) || cli.Passing(err) || kms.CodeOf(err) == kms.CodeUnauthenticated
+}
+
+func (m *awsMigration) connect(ctx context.Context) (err error) {
+	if m.here, err = m.app.Connect(); err != nil {
+		return err
+	}
+	if m.source, err = newAWSSource(m.app.Env); err != nil {
+		return err
+	}
+	if m.caller, err = m.here.GetCallerIdentity(ctx); err != nil {
+		return err
+	}
+	m.copies, err = findAWSCopies(ctx, m.here)
+	return err
+}
+
+// refuseSelf catches a shell whose AWS variables were set up for using this cluster. Every run would double its keys.
+func (m *awsMigration) refuseSelf(ctx context.Context, key string) error {
+	there, err := m.source.describe(ctx, key)
+	if err != nil {
+		return nil // reported with the key
+	}
+	ref, _ := kms.ParseKeyRef(there.ARN) // describe has checked it
+	if here, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: ref.ID}); err == nil && here.Key.ARN == there.ARN {
+		return errors.New("the AWS variables lead to this very cluster: unset AWS_ENDPOINT_URL_KMS and AWS_ENDPOINT_URL, and set your AWS credentials")
+	}
+	return nil
+}
+
+func (m *awsMigration) run(ctx context.Context, keys []string) error {
+	err := m.connect(ctx)
+	if err == nil && len(keys) == 0 {
+		keys, err = m.source.keys(ctx)
+	}
+	if err == nil && len(keys) > 0 {
+		err = m.refuseSelf(ctx, keys[0])
+	}
+	if err != nil {
+		return err
+	}
+	outcomes := []*awsOutcome{}
+	for i, key := range keys {
+		o := &awsOutcome{Source: key, Result: "failed"}
+		outcomes = append(outcomes, o)
+		err := m.migrate(ctx, o)
+		if kms.CodeOf(err) == kms.CodeMalformedPolicy {
+			err = fmt.Errorf("%w; to migrate it without its policy, give --key and --default-policy", err)
+		}
+		o.check("not migrated", err)
+		if !m.app.JSON() { // at once, as progress
+			if err := m.app.Print(nil, func(w io.Writer) { o.print(w, i+1, len(keys)) }); err != nil {
+				return err
+			}
+		}
+		if awsFatal(err) {
+			_ = m.summarize(outcomes) // err says more
+			return fmt.Errorf("stopped at key %d of %d; run it again to continue: %w", i+1, len(keys), err)
+		}
+	}
+	return m.summarize(outcomes)
+}
+
+func (o *awsOutcome) print(w io.Writer, number, of int) {
+	fmt.Fprintf(w, "[%d/%d] %s: %s\n", number, of, cli.Cell(cmp.Or(cli.Words(o.Aliases), "key")), o.Result)
+	fmt.Fprintf(w, "from %s\n", cli.Cell(o.Source))
+	if o.KeyID != "" {
+		fmt.Fprintf(w, "to   %s\n", o.KeyID)
+	}
+	for _, note := range o.Notes {
+		fmt.Fprintf(w, "note: %s\n", cli.Cell(note))
+	}
+	for _, problem := range o.Problems {
+		fmt.Fprintf(w, "PROBLEM: %s\n", cli.Cell(problem))
+	}
+	fmt.Fprintln(w)
+}
+
+func (m *awsMigration) summarize(outcomes []*awsOutcome) error {
+	counts, troubled := map[string]int{}, 0
+	for _, o := range outcomes {
+		counts[o.Result]++
+		troubled += min(len(o.Problems), 1)
+	}
+	var parts []string
+	for _, result := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%d %s", counts[result], result))
+	}
+	err := m.app.Print(map[string]any{"keys": outcomes}, func(w io.Writer) {
+		fmt.Fprintf(w, "Keys in AWS_REGION %s: %s.\n", awsenv.Env(m.app.Env).Region(), cmp.Or(cli.Words(parts), "none"))
+	})
+	if err == nil && troubled > 0 {
+		err = fmt.Errorf("there are problems with %d of %d keys: fix them and run the command again", troubled, len(outcomes))
+	}
+	return err
+}

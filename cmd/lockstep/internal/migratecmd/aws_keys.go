@@ -1,0 +1,242 @@
+package migratecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// awsOutcome says what became of one key.
+type awsOutcome struct {
+	Source   string   `json:"source"`
+	KeyID    string   `json:"key_id,omitempty"`
+	Aliases  []string `json:"aliases,omitempty"`
+	Result   string   `json:"result"`
+	Notes    []string `json:"notes,omitempty"`    // differences that will stay
+	Problems []string `json:"problems,omitempty"` // what another run can make up for
+}
+
+func (o *awsOutcome) note(format string, args ...any) {
+	if note := fmt.Sprintf(format, args...); !slices.Contains(o.Notes, note) {
+		o.Notes = append(o.Notes, note)
+	}
+}
+
+// check records err, if there is one.
+func (o *awsOutcome) check(what string, err error) {
+	if err != nil {
+		o.Problems = append(o.Problems, what+": "+cli.OneLine(err))
+	}
+}
+
+// awsMigration makes the like of AWS's keys here.
+type awsMigration struct {
+	app                   *cli.App
+	dryRun, defaultPolicy bool
+
+	source *awsSource
+	here   *client.Client
+	caller *kms.CallerIdentityAnswer
+	copies awsCopies
+}
+
+// migrate copies the key o.Source and fills o. A copy that was finished is never touched again, so what was revoked here stays revoked.
+func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
+	k, err := m.source.describe(ctx, o.Source)
+	if err != nil {
+		return err
+	}
+	o.Source = k.ARN
+	if why := k.staysBehind(); why != "" {
+		o.Result, o.Notes = "skipped", []string{why}
+		return nil
+	}
+	known, err := m.copies.of(k.ARN)
+	if err != nil {
+		return err
+	}
+	if err := m.source.complete(ctx, k); err != nil {
+		return err
+	}
+	o.KeyID, o.Aliases = known.arn, k.aliases
+	if known.finished {
+		o.Result = "already migrated"
+		return nil
+	}
+	request, grants, err := m.translate(k, o)
+	if err != nil {
+		return err
+	}
+	if m.dryRun {
+		o.Result = "would migrate"
+		m.addAliases(ctx, o)
+		return nil
+	}
+	if o.KeyID == "" {
+		if o.KeyID, err = m.create(ctx, k, request); err != nil {
+			return err
+		}
+	}
+	m.finish(ctx, k, grants, o)
+	m.copies[k.ARN] = []awsCopy{{o.KeyID, len(o.Problems) == 0}}
+	return nil
+}
+
+// staysBehind says why a key is not copied, or "".
+func (k *awsKey) staysBehind() string {
+	switch {
+	case k.KeyManager == kms.ManagerAWS:
+		return "AWS manages it for one of its services"
+	case k.KeyState == kms.StatePendingDeletion || k.KeyState == kms.StatePendingReplicaDeletion:
+		return "it is scheduled for deletion"
+	}
+	return ""
+}
+
+// translate returns the requests that make the like of k, and notes what will differ.
+func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequest, grants []*kms.CreateGrantRequest, err error) {
+	r = &kms.CreateKeyRequest{KeySpec: k.KeySpec, KeyUsage: k.KeyUsage, Description: k.Description, MultiRegion: k.MultiRegion, Tags: map[string]string{}}
+	switch {
+	case k.Origin == kms.OriginExternal:
+		r.Origin = k.Origin
+		o.note("its material was imported into AWS: import it here too, with 'lockstep key import'")
+	case k.KeySpec != kms.SymmetricDefault:
+		o.note("it has new material: signatures, MACs and public keys from AWS do not match it")
+	case k.Origin != kms.OriginAWSKMS:
+		o.note("its origin was %s: here the cluster holds the material", k.Origin)
+	}
+	for name, value := range k.tags {
+		if strings.HasPrefix(name, "aws:") {
+			o.note("tag %s is left out: the prefix is reserved", name)
+		} else {
+			r.Tags[name] = value
+		}
+	}
+	r.Tags[awsTag] = k.ARN + awsUnfinished
+
+	partition, _, _ := strings.Cut(strings.TrimPrefix(m.caller.ARN, "arn:"), ":")
+	access := &awsAccess{keyARN: k.ARN, from: k.AWSAccountID, partition: partition, account: m.caller.Account, note: o.note}
+	for _, g := range k.grants {
+		if grant, err := access.grant(g); err != nil {
+			o.note("grant %s is left out: %v", cmp.Or(g.Name, g.GrantID), err)
+		} else {
+			grants = append(grants, grant)
+		}
+	}
+	switch {
+	case o.KeyID != "": // it got its policy when it was created
+	case m.defaultPolicy:
+		o.note("it has the default key policy instead of its own")
+	default:
+		r.Policy, err = access.policy(k.policy)
+	}
+	slices.Sort(o.Notes)
+	return r, grants, err
+}
+
+// create makes the key together with its policy: it never exists with a wider one.
+func (m *awsMigration) create(ctx context.Context, k *awsKey, r *kms.CreateKeyRequest) (string, error) {
+	if k.replica() {
+		return m.replicate(ctx, k, r)
+	}
+	made, err := m.here.CreateKey(ctx, r)
+	if err != nil {
+		return "", err
+	}
+	return made.Key.ARN, nil
+}
+
+// replicate makes a replica of the primary key's copy, so that the two share their material as they did at AWS.
+func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKeyRequest) (string, error) {
+	original := k.MultiRegionConfiguration.PrimaryKey
+	cfg, err := m.app.ClientConfig()
+	if err != nil {
+		return "", err
+	}
+	there, err := m.app.ConnectIn(original.Region)
+	if err != nil {
+		return "", err
+	}
+	copies, err := findAWSCopies(ctx, there)
+	if err != nil {
+		return "", fmt.Errorf("looking for its primary key in %s: %w", original.Region, err)
+	}
+	primary, err := copies.of(original.ARN)
+	if err != nil {
+		return "", err
+	}
+	if primary.arn == "" || cfg.Region == "" {
+		return "", fmt.Errorf("it is a replica: migrate region %s first, and give --region each time", original.Region)
+	}
+	made, err := there.ReplicateKey(ctx, &kms.ReplicateKeyRequest{KeyID: primary.arn, ReplicaRegion: cfg.Region, Description: r.Description, Policy: r.Policy, Tags: r.Tags})
+	if err != nil {
+		return "", err
+	}
+	return made.Key.ARN, nil
+}
+
+// finish adds what the key still lacks. A disabled key takes neither rotation nor grants, so those come first.
+func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, o *awsOutcome) {
+	key := &kms.KeyRequest{KeyID: o.KeyID}
+	if k.rotation.KeyRotationEnabled {
+		if now, err := m.here.GetKeyRotationStatus(ctx, key); err != nil || !now.KeyRotationEnabled {
+			_, err := m.here.EnableKeyRotation(ctx, &kms.EnableKeyRotationRequest{KeyID: o.KeyID, RotationPeriodInDays: k.rotation.RotationPeriodInDays})
+			o.check("automatic rotation", err)
+		}
+	}
+	for _, g := range grants {
+		g.KeyID = o.KeyID
+		if _, err := m.here.CreateGrant(ctx, g); err != nil && !m.hasGrant(ctx, g) {
+			o.check("grant "+g.Name, err)
+		}
+	}
+	if k.KeyState == kms.StateDisabled {
+		_, err := m.here.DisableKey(ctx, key)
+		o.check("disabling it", err)
+	}
+	m.addAliases(ctx, o)
+	if len(o.Problems) == 0 {
+		o.check("marking it as finished", m.here.TagResource(ctx, &kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{awsTag: k.ARN}}))
+	}
+	if o.Result = "migrated"; len(o.Problems) > 0 {
+		o.Result = "unfinished"
+	}
+}
+
+// hasGrant reports whether an earlier run made g, before it disabled the key.
+func (m *awsMigration) hasGrant(ctx context.Context, g *kms.CreateGrantRequest) bool {
+	for r := (&kms.ListGrantsRequest{KeyID: g.KeyID, GranteePrincipal: g.GranteePrincipal}); ; {
+		page, err := m.here.ListGrants(ctx, r)
+		if err != nil {
+			return false
+		}
+		found := slices.ContainsFunc(page.Grants, func(e kms.GrantEntry) bool {
+			return e.Name == g.Name && slices.Equal(e.Operations, g.Operations) && reflect.DeepEqual(e.Constraints, g.Constraints)
+		})
+		if r.Marker = page.NextMarker; found || r.Marker == "" {
+			return found
+		}
+	}
+}
+
+// addAliases never takes an alias away from another key.
+func (m *awsMigration) addAliases(ctx context.Context, o *awsOutcome) {
+	for _, alias := range o.Aliases {
+		holder, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias})
+		switch {
+		case err == nil && holder.Key.ARN != o.KeyID:
+			o.check(alias, errors.New("it already names another key here, "+holder.Key.KeyID))
+		case err != nil && !m.dryRun:
+			_, err := m.here.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: o.KeyID})
+			o.check(alias, err)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package migratecmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/text"
+)
+
+const (
+	awsMaxLines = 128 << 20 // bytes of input
+	awsParallel = 8
+)
+
+// awsRow is one line of input, such as a row of a table. Members that are not ours pass through.
+type awsRow struct {
+	Ciphertext []byte            `json:"ciphertext"`
+	Context    map[string]string `json:"encryption_context"`
+	Earlier    []byte            `json:"new_ciphertext"`
+
+	line []byte
+	err  error
+}
+
+// parseAWSRows reads all lines first, so that a malformed file is refused before AWS is asked for anything.
+func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
+	if len(raw) > awsMaxLines {
+		return nil, fmt.Errorf("is larger than %d MiB: split it", awsMaxLines>>20)
+	}
+	content, err := text.Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	number := 0
+	for line := range bytes.Lines(content) {
+		number++
+		if line = bytes.TrimSpace(line); len(line) == 0 {
+			continue
+		}
+		row := &awsRow{line: line}
+		if json.Unmarshal(line, row) != nil || len(row.Ciphertext) == 0 {
+			return nil, fmt.Errorf(`line %d is not like {"ciphertext": "BASE64", "encryption_context": {"NAME": "VALUE"}}`, number)
+		}
+		rows = append(rows, row)
+	}
+	if len(rows) == 0 {
+		return nil, errors.New("is empty")
+	}
+	return rows, nil
+}
+
+// record puts the outcome into the row's line. A row has a new ciphertext only if this run has checked it.
+func (r *awsRow) record(moved []byte, key string, err error) {
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(r.line, &members) // parseAWSRows has read it as an object
+	delete(members, "new_ciphertext")
+	delete(members, "new_key_id")
+	delete(members, "migration_error")
+	if r.err = err; err != nil {
+		members["migration_error"], _ = json.Marshal(cli.OneLine(err))
+	} else {
+		members["new_ciphertext"], _ = json.Marshal(moved)
+		members["new_key_id"], _ = json.Marshal(key)
+	}
+	r.line, _ = json.Marshal(members)
+}
+
+func (e *awsReEncryption) readRows(name string) ([]*awsRow, error) {
+	in := e.app.In
+	if name == "-" {
+		name = "standard input"
+	} else {
+		f, err := os.Open(name)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		in = f
+	}
+	raw, err := io.ReadAll(io.LimitReader(in, awsMaxLines+1))
+	if err != nil {
+		return nil, err
+	}
+	rows, err := parseAWSRows(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", name, err)
+	}
+	return rows, nil
+}
+
+// lines prints every row, in order. After a fatal error the rest are printed with that error, untried.
+func (e *awsReEncryption) lines(ctx context.Context, name string) error {
+	rows, err := e.readRows(name)
+	if err != nil {
+		return err
+	}
+	var fatal error
+	done, failed := 0, 0
+	for batch := range slices.Chunk(rows, awsParallel) {
+		var running sync.WaitGroup
+		for _, row := range batch {
+			if row.Context == nil {
+				row.Context = e.context
+			}
+			if fatal != nil {
+				row.record(nil, "", fatal)
+				continue
+			}
+			running.Go(func() { row.record(e.move(ctx, row.Ciphertext, row.Context, row.Earlier)) })
+		}
+		running.Wait()
+		for _, row := range batch {
+			if _, err := e.app.Out.Write(cli.Lines(string(row.line))); err != nil {
+				return err
+			}
+			if row.err != nil {
+				failed++
+			}
+			if awsFatal(row.err) {
+				fatal = row.err
+			}
+			if done++; done%1000 == 0 && fatal == nil {
+				fmt.Fprintf(e.app.Err, "%d of %d lines, %d failed\n", done, len(rows), failed)
+			}
+		}
+	}
+	if failed > 0 {
+		return errors.Join(fmt.Errorf(`%d of %d lines were not re-encrypted: see their "migration_error"`, failed, len(rows)), fatal)
+	}
+	return nil
+}

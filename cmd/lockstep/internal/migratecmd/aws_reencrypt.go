@@ -1,0 +1,213 @@
+package migratecmd
+
+import (
+	"bytes"
+	"context"
+	"crypto/subtle"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/awsenv"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const awsMaxCiphertext = 6144
+
+// awsReEncryption decrypts at AWS and encrypts here.
+type awsReEncryption struct {
+	app       *cli.App
+	from, to  string
+	algorithm kms.EncryptionAlgorithm
+	context   map[string]string
+
+	source *awsSource
+	here   *client.Client
+	copies awsCopies
+}
+
+func (a commands) awsReEncrypt() *cobra.Command {
+	e := &awsReEncryption{app: a.App}
+	var pairs []string
+	var lines string
+	cmd := &cobra.Command{Use: "re-encrypt [FILE...]", Short: "Turn ciphertexts of AWS KMS into ciphertexts of this cluster",
+		Long: `Has AWS decrypt each ciphertext, encrypts it under the migrated key with the same
+encryption context, and checks that the result decrypts. Plaintexts pass through
+this process's memory only.
+
+Each FILE holds one ciphertext, raw or in base64. The result goes to FILE.new in
+the same form. No file is overwritten.
+
+--lines reads one JSON object a line, with "ciphertext" in base64 and optionally
+"encryption_context". It prints each with "new_ciphertext" and "new_key_id"
+added, or with "migration_error". Feed the output back in to retry the failures.`,
+		Example: "  lockstep migrate aws re-encrypt --context app=shop *.key\n  lockstep migrate aws re-encrypt --lines rows.jsonl > moved.jsonl",
+		RunE: func(cmd *cobra.Command, files []string) (err error) {
+			if (lines == "") == (len(files) == 0) {
+				return cli.Misuse("give either files or --lines")
+			}
+			if e.context, err = cli.ParseContext(pairs); err != nil {
+				return err
+			}
+			if err := e.connect(cmd.Context()); err != nil {
+				return err
+			}
+			if lines != "" {
+				return e.lines(cmd.Context(), lines)
+			}
+			return e.files(cmd.Context(), files)
+		},
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&pairs, "context", nil, "encryption context NAME=VALUE, repeatable")
+	f.StringVar(&lines, "lines", "", "`file` of JSON lines, or - for standard input")
+	f.StringVar(&e.to, "key", "", "the key here (default: the one migrated from the ciphertext's key)")
+	f.StringVar(&e.from, "source-key", "", "the key at AWS; needed for RSA")
+	cli.WordVar(cmd, &e.algorithm, "algorithm", kms.EncryptionAlgorithms, "of both keys; needed for RSA")
+	return cli.Calls(cmd, kms.OpGetResources.Name, kms.OpEncrypt.Name, kms.OpDecrypt.Name)
+}
+
+func (e *awsReEncryption) connect(ctx context.Context) (err error) {
+	if e.here, err = e.app.Connect(); err != nil {
+		return err
+	}
+	if e.source, err = newAWSSource(e.app.Env); err == nil && e.to == "" {
+		e.copies, err = findAWSCopies(ctx, e.here)
+	}
+	return err
+}
+
+// move returns a ciphertext of this cluster that was seen to decrypt to the same plaintext, and its key. If an earlier run has made one,
+// it is checked instead of replaced.
+func (e *awsReEncryption) move(ctx context.Context, ciphertext []byte, pairs map[string]string, earlier []byte) (moved []byte, key string, err error) {
+	if len(ciphertext) == 0 || len(ciphertext) > awsMaxCiphertext {
+		return nil, "", fmt.Errorf("a ciphertext of AWS KMS has 1 to %d bytes, not %d", awsMaxCiphertext, len(ciphertext))
+	}
+	var opened struct {
+		KeyID     string
+		Plaintext kms.Sensitive
+	}
+	err = e.source.call(ctx, "Decrypt", struct {
+		awsRequest
+		CiphertextBlob      []byte
+		EncryptionContext   map[string]string       `json:",omitempty"`
+		EncryptionAlgorithm kms.EncryptionAlgorithm `json:",omitempty"`
+	}{awsRequest{KeyID: e.from}, ciphertext, pairs, e.algorithm}, &opened)
+	if r, ok := errors.AsType[*awsenv.Refusal](err); ok && r.Type == "InvalidCiphertextException" {
+		return nil, "", errors.New("AWS cannot decrypt it (InvalidCiphertextException): check the encryption context")
+	} else if err != nil {
+		return nil, "", err
+	}
+	defer clear(opened.Plaintext)
+	if key, err = e.target(opened.KeyID); err != nil {
+		return nil, "", err
+	}
+	if moved = earlier; moved == nil {
+		made, err := e.here.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: opened.Plaintext, EncryptionContext: pairs, EncryptionAlgorithm: e.algorithm})
+		if err != nil {
+			return nil, "", err
+		}
+		moved = made.CiphertextBlob
+	}
+	back, err := e.here.Decrypt(ctx, &kms.DecryptRequest{KeyID: key, CiphertextBlob: moved, EncryptionContext: pairs, EncryptionAlgorithm: e.algorithm})
+	if err != nil {
+		return nil, "", err
+	}
+	defer clear(back.Plaintext)
+	if subtle.ConstantTimeCompare(back.Plaintext, opened.Plaintext) != 1 {
+		return nil, "", errors.New("the new ciphertext has a different plaintext")
+	}
+	return moved, back.KeyID, nil
+}
+
+func (e *awsReEncryption) target(original string) (string, error) {
+	if e.to != "" {
+		return e.to, nil
+	}
+	found, err := e.copies.of(original)
+	if err == nil && found.arn == "" {
+		err = fmt.Errorf("its key %s has not been migrated: run 'lockstep migrate aws', or give --key", original)
+	}
+	return found.arn, err
+}
+
+// awsFile says what became of one file.
+type awsFile struct {
+	File    string `json:"file"`
+	NewFile string `json:"new_file,omitempty"`
+	KeyID   string `json:"key_id,omitempty"`
+	Error   string `json:"error,omitempty"`
+}
+
+func (e *awsReEncryption) files(ctx context.Context, names []string) error {
+	var all []awsFile
+	var fatal error
+	left := len(names)
+	for _, name := range names {
+		key, err := e.file(ctx, name, name+".new")
+		f, said := awsFile{File: name, NewFile: name + ".new", KeyID: key}, " -> "+name+".new"
+		if err != nil {
+			f, said = awsFile{File: name, Error: cli.OneLine(err)}, ": "+cli.OneLine(err)
+		} else {
+			left--
+		}
+		if all = append(all, f); !e.app.JSON() {
+			fmt.Fprintln(e.app.Out, cli.Cell(name+said))
+		}
+		if awsFatal(err) {
+			fatal = err
+			break
+		}
+	}
+	if err := e.app.Print(map[string]any{"files": all}, func(io.Writer) {}); err != nil || left == 0 {
+		return err
+	}
+	return errors.Join(fmt.Errorf("%d of %d files were not re-encrypted", left, len(names)), fatal)
+}
+
+// read returns the ciphertext in a file, and whether it stood there as bytes.
+func (e *awsReEncryption) read(name string) (ciphertext []byte, raw bool, err error) {
+	content, err := e.app.Input(name)
+	if err != nil {
+		return nil, false, err
+	}
+	if ciphertext, err = cli.Base64OrBytes(content); err == nil && len(ciphertext) == 0 {
+		err = errors.New("the file is empty")
+	}
+	return ciphertext, bytes.Equal(ciphertext, content), err
+}
+
+func (e *awsReEncryption) file(ctx context.Context, name, newName string) (key string, err error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return "", err
+	}
+	ciphertext, raw, err := e.read(name)
+	if err != nil {
+		return "", err
+	}
+	if earlier, _, err := e.read(newName); !errors.Is(err, fs.ErrNotExist) {
+		if err == nil {
+			_, key, err = e.move(ctx, ciphertext, e.context, earlier)
+		}
+		if err != nil {
+			return "", fmt.Errorf("%s exists and could not be verified: %w", newName, err)
+		}
+		return key, nil
+	}
+	moved, key, err := e.move(ctx, ciphertext, e.context, nil)
+	if err != nil {
+		return "", err
+	}
+	if !raw {
+		moved = append(base64.StdEncoding.AppendEncode(nil, moved), '\n')
+	}
+	return key, cli.WriteFile(newName, moved, info.Mode().Perm())
+}

@@ -1,0 +1,185 @@
+package migratecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/awsenv"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const (
+	awsMaxAnswer = 4 << 20
+	awsMaxPages  = 10_000 // far above AWS's quotas
+	awsAttempts  = 6
+)
+
+// awsSource reads one region of an AWS account.
+type awsSource struct{ service *awsenv.KMS }
+
+func newAWSSource(env awsenv.Env) (*awsSource, error) {
+	if _, err := env.Retrieve(context.Background()); err != nil {
+		return nil, errors.New(`AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set; for a profile, run: eval "$(aws configure export-credentials --format env)"`)
+	}
+	service, err := env.KMS(env.Region(), awsMaxAnswer)
+	if err != nil {
+		return nil, err
+	}
+	return &awsSource{service}, service.KeepConnections()
+}
+
+// awsDown is a failure that the next key or ciphertext would meet too.
+type awsDown struct{ error }
+
+var awsBadCredentials = []string{"UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException"}
+
+// call repeats a request while AWS throttles or fails. None of them changes anything.
+func (s *awsSource) call(ctx context.Context, operation string, request, answer any) error {
+	for attempt := 1; ; attempt++ {
+		err := s.service.Call(ctx, operation, request, answer)
+		if err == nil {
+			return nil
+		}
+		again := errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if r, ok := errors.AsType[*awsenv.Refusal](err); ok {
+			again = r.Type == "ThrottlingException" || r.Status == http.StatusTooManyRequests || r.Status >= http.StatusInternalServerError
+			if r.Type == "KeyUnavailableException" && attempt == awsAttempts || !again && !slices.Contains(awsBadCredentials, r.Type) {
+				return err // about this key or ciphertext alone
+			}
+		}
+		if !again || attempt == awsAttempts {
+			return awsDown{err}
+		}
+		pause := 50 * time.Millisecond << attempt
+		select {
+		case <-ctx.Done():
+			return awsDown{err}
+		case <-time.After(pause + rand.N(pause)):
+		}
+	}
+}
+
+// AWS's messages, as far as a migration needs them.
+type (
+	awsRequest struct {
+		KeyID      string `json:"KeyId,omitempty"`
+		PolicyName string `json:",omitempty"`
+		Marker     string `json:",omitempty"`
+	}
+	awsPage struct {
+		Keys       []struct{ KeyArn string }
+		Aliases    []struct{ AliasName string }
+		Tags       []struct{ TagKey, TagValue string }
+		Grants     []awsGrant
+		NextMarker string
+	}
+	awsGrant struct {
+		GrantID, Name                                                string
+		GranteePrincipal, GranteeServicePrincipal, RetiringPrincipal string
+		Operations                                                   []kms.GrantOperation
+		Constraints                                                  map[string]any // open, so that an unknown one is noticed
+	}
+	awsMetadata struct {
+		ARN, AWSAccountID, Description string
+		KeyState                       kms.KeyState
+		KeySpec                        kms.KeySpec
+		KeyUsage                       kms.KeyUsage
+		KeyManager                     kms.KeyManager
+		Origin                         kms.Origin
+		MultiRegion                    bool
+		MultiRegionConfiguration       struct{ PrimaryKey kms.RegionalKey }
+	}
+	awsRotation struct {
+		KeyRotationEnabled   bool
+		RotationPeriodInDays *int
+	}
+)
+
+// awsKey is a key with all that belongs to it.
+type awsKey struct {
+	awsMetadata
+	policy   string
+	aliases  []string
+	tags     map[string]string
+	grants   []awsGrant
+	rotation awsRotation
+}
+
+func (s *awsSource) list(ctx context.Context, operation, key string, take func(*awsPage)) error {
+	request := awsRequest{KeyID: key}
+	for range awsMaxPages {
+		var page awsPage
+		if err := s.call(ctx, operation, request, &page); err != nil {
+			return err
+		}
+		if take(&page); page.NextMarker == "" {
+			return nil
+		}
+		if page.NextMarker == request.Marker {
+			break
+		}
+		request.Marker = page.NextMarker
+	}
+	return fmt.Errorf("the pages of %s do not end", operation)
+}
+
+func (s *awsSource) keys(ctx context.Context) (arns []string, err error) {
+	err = s.list(ctx, "ListKeys", "", func(page *awsPage) {
+		for _, k := range page.Keys {
+			arns = append(arns, k.KeyArn)
+		}
+	})
+	return arns, err
+}
+
+func (s *awsSource) describe(ctx context.Context, key string) (*awsKey, error) {
+	var answer struct{ KeyMetadata awsMetadata }
+	if err := s.call(ctx, "DescribeKey", awsRequest{KeyID: key}, &answer); err != nil {
+		return nil, err
+	}
+	k := &awsKey{awsMetadata: answer.KeyMetadata, tags: map[string]string{}}
+	ref, err := kms.ParseKeyRef(k.ARN)
+	if err != nil || ref.Scope.Account == "" {
+		return nil, errors.New("the answer to DescribeKey has no key ARN")
+	}
+	k.AWSAccountID = ref.Scope.Account
+	return k, nil
+}
+
+// complete reads what belongs to k. Any of it may restrict the key's use, so a key is copied only if all can be read.
+func (s *awsSource) complete(ctx context.Context, k *awsKey) error {
+	for _, operation := range []string{"ListAliases", "ListResourceTags", "ListGrants"} {
+		err := s.list(ctx, operation, k.ARN, func(page *awsPage) {
+			for _, alias := range page.Aliases {
+				k.aliases = append(k.aliases, alias.AliasName)
+			}
+			for _, tag := range page.Tags {
+				k.tags[tag.TagKey] = tag.TagValue
+			}
+			k.grants = append(k.grants, page.Grants...)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	var answer struct{ Policy string }
+	if err := s.call(ctx, "GetKeyPolicy", awsRequest{KeyID: k.ARN, PolicyName: "default"}, &answer); err != nil {
+		return err
+	}
+	k.policy = answer.Policy
+	if k.KeySpec != kms.SymmetricDefault || k.Origin != kms.OriginAWSKMS || k.replica() {
+		return nil
+	}
+	return s.call(ctx, "GetKeyRotationStatus", awsRequest{KeyID: k.ARN}, &k.rotation)
+}
+
+func (k *awsKey) replica() bool {
+	return k.MultiRegion && k.MultiRegionConfiguration.PrimaryKey.ARN != k.ARN
+}
