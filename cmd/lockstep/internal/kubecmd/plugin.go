@@ -1,0 +1,146 @@
+package kubecmd
+
+import (
+	"context"
+	"log/slog"
+	"regexp"
+	"strings"
+	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	kmsv2 "k8s.io/kms/apis/v2"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// maxCiphertext is what the API server accepts.
+const maxCiphertext = 1024
+
+// purpose is the encryption context. It keeps the socket from decrypting what others encrypted under the key. Stored objects depend on it.
+var purpose = map[string]string{"lockstep:purpose": "kubernetes"}
+
+// refusals has the gRPC codes of the errors for which no other node is asked. All others are Unavailable.
+var refusals = map[kms.Class]codes.Code{
+	kms.ClassInvalid:         codes.InvalidArgument,
+	kms.ClassTooLarge:        codes.InvalidArgument,
+	kms.ClassUnauthenticated: codes.Unauthenticated,
+	kms.ClassDenied:          codes.PermissionDenied,
+	kms.ClassNotFound:        codes.NotFound,
+	kms.ClassState:           codes.FailedPrecondition,
+}
+
+// plugin implements the three calls of KMS v2.
+type plugin struct {
+	kmsv2.UnimplementedKeyManagementServiceServer
+
+	key    string
+	nodes  *nodes
+	log    *slog.Logger
+	remedy func(error) error
+
+	view   view
+	logged atomic.Value // the key_id that the log last called ready; "" after a failure
+}
+
+// Status tries the key. A failure is a gRPC error: a bad healthz text beside a valid key_id would let the API server write on for ever.
+func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.StatusResponse, error) {
+	_, err := ask(ctx, p.nodes, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
+		_, seen, err := roundTrip(ctx, c, p.key, []byte("status"))
+		if err == nil {
+			err = p.view.advance(seen)
+		}
+		return struct{}{}, err
+	})
+	if err != nil {
+		p.logged.Store("")
+		return nil, p.failure("Status", err)
+	}
+	keyID, _ := p.view.current()
+	if p.logged.Swap(keyID) != keyID {
+		p.log.Info("ready", "key_id", keyID)
+	}
+	return &kmsv2.StatusResponse{Version: "v2", Healthz: "ok", KeyId: keyID}, nil
+}
+
+// Encrypt answers the key_id of the last Status, because the API server discards any other. If the key was rotated in between, the material
+// is newer than the key_id says, and the next Status has the seed replaced. It is never older.
+func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.EncryptResponse, error) {
+	if keyID, _ := p.view.current(); keyID == "" {
+		if _, err := p.Status(ctx, nil); err != nil {
+			return nil, err
+		}
+	}
+	keyID, known := p.view.current()
+	call := label("Encrypt", r.Uid)
+	ciphertext, err := ask(ctx, p.nodes, call, func(ctx context.Context, c *client.Client) ([]byte, error) {
+		ciphertext, seen, err := roundTrip(ctx, c, known.arn, r.Plaintext)
+		if err == nil && seen.behind(known) {
+			return nil, errBehind
+		}
+		return ciphertext, err
+	})
+	clear(r.Plaintext)
+	if err != nil {
+		return nil, p.failure(call, err)
+	}
+	if len(ciphertext) > maxCiphertext {
+		return nil, status.Errorf(codes.InvalidArgument, "the plaintext is too long: Kubernetes accepts ciphertexts of up to %d bytes", maxCiphertext)
+	}
+	return &kmsv2.EncryptResponse{Ciphertext: ciphertext, KeyId: keyID}, nil
+}
+
+// Decrypt uses the key that the key_id names, so objects stay readable after --key or its alias has moved on.
+func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.DecryptResponse, error) {
+	arn, _, found := strings.Cut(r.KeyId, idSeparator)
+	if ref, err := kms.ParseKeyRef(arn); !found || err != nil || ref.ID == "" {
+		return nil, status.Error(codes.InvalidArgument, "the key_id was not made by this plugin: give each KMS provider a name of its own")
+	}
+	call := label("Decrypt", r.Uid)
+	answer, err := ask(ctx, p.nodes, call, func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
+		return c.Decrypt(ctx, &kms.DecryptRequest{KeyID: arn, CiphertextBlob: r.Ciphertext, EncryptionContext: purpose})
+	})
+	if err != nil {
+		return nil, p.failure(call, err)
+	}
+	return &kmsv2.DecryptResponse{Plaintext: answer.Plaintext}, nil
+}
+
+// roundTrip encrypts, and decrypts the result. That names the material, and it finds a missing kms:Decrypt now: the API server caches its
+// seed, and would notice only after its next restart.
+func roundTrip(ctx context.Context, c *client.Client, key string, plaintext []byte) ([]byte, sighting, error) {
+	var meta client.Meta
+	encrypted, err := c.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: plaintext, EncryptionContext: purpose}, client.WithMeta(&meta))
+	if err != nil {
+		return nil, sighting{}, err
+	}
+	decrypted, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: encrypted.KeyID, CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: purpose})
+	if err != nil {
+		return nil, sighting{}, err
+	}
+	clear(decrypted.Plaintext)
+	at, err := parsePosition(meta.Index)
+	return encrypted.CiphertextBlob, sighting{encrypted.KeyID, decrypted.KeyMaterialID, at}, err
+}
+
+var plainUID = regexp.MustCompile(`^[\w-]{1,64}$`)
+
+// label names a call in the log and the audit trail, with the uid under which the API server logs it.
+func label(method, uid string) string {
+	if plainUID.MatchString(uid) {
+		return method + " " + uid
+	}
+	return method
+}
+
+// failure logs err and returns it as a gRPC error.
+func (p *plugin) failure(call string, err error) error {
+	code, message := codes.Unavailable, cli.OneLine(p.remedy(err))
+	if refused(err) {
+		code = refusals[kms.CodeOf(err).Class()]
+	}
+	p.log.Error("failed", "call", call, "error", message)
+	return status.Error(code, message)
+}
