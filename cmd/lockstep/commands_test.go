@@ -234,6 +234,7 @@ func TestClientCommands(t *testing.T) {
 	// TestSeal, TestTail, snapshot_test.go
 	called := map[*kms.Operation]bool{kms.OpSeal: true, kms.OpSaveSnapshot: true, kms.OpStageSnapshot: true, kms.OpRestoreSnapshot: true}
 	ran := map[string]bool{"lockstep operator seal": true, "lockstep audit tail": true, "lockstep operator snapshot save": true}
+	ran["lockstep volume open"] = true // volume_linux_test.go
 	root := newRootCommand(cli.SystemStreams())
 	for _, tests := range []map[string]commandTest{generalCommands(), keyCommands(), storeCommands(), useCommands(), identityCommands(), policyCommands(), sessionCommands(), secretCommands()} {
 		for name, tt := range tests {

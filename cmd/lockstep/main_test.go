@@ -85,7 +85,7 @@ func TestEveryOperationHasACommand(t *testing.T) {
 }
 
 // local are the commands that ask no node, though those beside them do.
-var local = []string{"lockstep audit verify", "lockstep operator auto-unseal key-file", "lockstep operator fsck", "lockstep operator recover", "lockstep operator snapshot inspect", "lockstep operator snapshot verify", "lockstep policy lint"}
+var local = []string{"lockstep audit verify", "lockstep operator auto-unseal key-file", "lockstep operator fsck", "lockstep operator recover", "lockstep operator snapshot inspect", "lockstep operator snapshot verify", "lockstep policy lint", "lockstep volume close"}
 
 func TestEveryCommandExplainsItself(t *testing.T) {
 	leaves(newRootCommand(cli.SystemStreams()), func(cmd *cobra.Command) {

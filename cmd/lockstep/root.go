@@ -13,9 +13,11 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/dev"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/iamcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/keycmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/kubecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/migratecmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/secretcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/volumecmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/stream"
 )
@@ -34,7 +36,7 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 	if err == nil {
 		return 0
 	}
-	if kms.CodeOf(err) == kms.CodeUnauthenticated && s.Env("LOCKSTEP_ACCESS_KEY_ID")+s.Env("LOCKSTEP_SESSION_TOKEN")+s.Env("LOCKSTEP_CLIENT_CERT") == "" && !cmd.Flags().Changed("client-cert") {
+	if kms.CodeOf(err) == kms.CodeUnauthenticated && s.Env("LOCKSTEP_ACCESS_KEY_ID")+s.Env("LOCKSTEP_SESSION_TOKEN")+s.Env("LOCKSTEP_CLIENT_CERT") == "" && !cmd.Flags().Changed("client-cert") && !cmd.Flags().Changed("credentials") {
 		err = ranError{errors.New("no access key is set: set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")}
 	}
 	last := stream.Brief(s.Err) // a node that nobody reads must end, too
@@ -76,7 +78,7 @@ Exit status: 0 success, 1 refused or failed, 2 usage error.`)
 	root.AddCommand(secretcmd.Command(c.App))
 	root.AddCommand(iamcmd.Commands(c.App)...)
 	root.AddCommand(statuscmd.Commands(c.App)...)
-	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App))
+	root.AddCommand(auditcmd.Command(c.App), migratecmd.Command(c.App), kubecmd.Command(c.App), volumecmd.Command(c.App))
 	c.CompleteKeys(root)
 	markRuns(root, c.Remedy)
 	return root

@@ -1,0 +1,74 @@
+package volumecmd
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+const (
+	tokenType    = "lockstep"
+	tokenVersion = 1
+	labelPrefix  = "lockstep-" // before the volume's name; udev links /dev/disk/by-label/LABEL to the device
+	maxSlots     = 32          // of LUKS2, and as many tokens
+)
+
+// token is a LUKS2 token that holds an encrypted data key. The data key's 32 bytes are the passphrase of its key slot.
+type token struct {
+	Type     string   `json:"type"`
+	Keyslots []string `json:"keyslots"` // kept up to date by cryptsetup
+
+	Version    int    `json:"version"`
+	KeyID      string `json:"key_id"` // ARN, since an alias may move
+	Volume     string `json:"volume"` // in the encryption context. It is the header's UUID, but survives a change of that
+	Ciphertext []byte `json:"ciphertext"`
+	Planned    string `json:"planned_keyslot,omitempty"` // the slot that a rotation was about to add
+
+	id string // in the header
+}
+
+func (t *token) context() map[string]string {
+	return map[string]string{"lockstep:purpose": "volume", "lockstep:volume": t.Volume}
+}
+
+// header is what this package needs of a LUKS2 header.
+type header struct {
+	uuid, name string
+	slots      []string
+	tokens     []*token // ours only
+}
+
+// parseMetadata reads the JSON area of a header.
+func parseMetadata(metadata []byte) (*header, error) {
+	var area struct{ Keyslots, Tokens map[string]json.RawMessage }
+	if err := json.Unmarshal(metadata, &area); err != nil || len(area.Tokens) > maxSlots {
+		return nil, errors.New("its LUKS2 metadata cannot be read")
+	}
+	h := &header{slots: slices.Sorted(maps.Keys(area.Keyslots))}
+	for _, id := range slices.Sorted(maps.Keys(area.Tokens)) {
+		t := &token{id: id}
+		err := json.Unmarshal(area.Tokens[id], t) // fills Type even if other members do not fit
+		switch {
+		case t.Type != tokenType:
+			continue
+		case t.Version > tokenVersion:
+			return nil, fmt.Errorf("token %s was written by a newer release of lockstep: use that one", id)
+		case err != nil || t.Version != tokenVersion || t.KeyID == "" || t.Volume == "" || len(t.Ciphertext) == 0:
+			return nil, fmt.Errorf("token %s is damaged", id)
+		}
+		h.tokens = append(h.tokens, t)
+	}
+	return h, nil
+}
+
+func (h *header) freeSlot() (string, bool) {
+	for n := range maxSlots {
+		if slot := strconv.Itoa(n); !slices.Contains(h.slots, slot) {
+			return slot, true
+		}
+	}
+	return "", false
+}

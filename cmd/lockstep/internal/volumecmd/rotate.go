@@ -1,0 +1,108 @@
+package volumecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+)
+
+// rotate replaces the data key. LUKS2 keeps two copies of its metadata, so each of these steps happens or does not, and the volume opens
+// after any of them:
+//
+//  1. Add a token that plans the new slot. Without it, an interruption after step 2 would leave a slot that looks like someone's passphrase.
+//  2. Add the slot.
+//  3. Add its token, read that back and try it.
+//  4. Remove our other tokens, each after its slot. That includes what interrupted rotations left.
+func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
+	h, err := v.header()
+	if err != nil {
+		return nil, err
+	}
+	if err := v.exclude(h.uuid); err != nil {
+		return nil, err
+	}
+	defer v.lock.Close()
+	if h, err = v.header(); err != nil { // it may have changed before the lock was ours
+		return nil, err
+	}
+	old, err := v.unlock(ctx, h.tokens, "")
+	if err != nil {
+		return nil, err
+	}
+	defer old.passphrase.Wipe()
+	if key == "" && slices.ContainsFunc(h.tokens, func(t *token) bool { return t.KeyID != old.KeyID }) {
+		return nil, fmt.Errorf("moving %s to another key was interrupted: say with --key which one it should have", v.path)
+	}
+	slot, ok := h.freeSlot()
+	if !ok {
+		return nil, fmt.Errorf("all %d key slots of %s are in use, and a rotation needs a free one", maxSlots, v.path)
+	}
+	next, err := v.generate(ctx, cmp.Or(key, old.KeyID), h.uuid, slot)
+	if err != nil {
+		return nil, err
+	}
+	defer next.passphrase.Wipe()
+	if err := v.replace(ctx, old, next); err != nil {
+		return nil, fmt.Errorf("the rotation did not finish; keep the old key enabled and run it again: %w", err)
+	}
+	return v.report(h, next.KeyID, "rotated"), nil
+}
+
+func (v *volume) replace(ctx context.Context, old, next *dataKey) error {
+	plan := *next.token
+	plan.Keyslots, plan.Planned = []string{}, next.slot
+	if err := v.addToken(&plan); err != nil {
+		return err
+	}
+	if err := v.addSlot(next.slot, old.passphrase, next.passphrase); err != nil {
+		return err
+	}
+	h, err := v.store(ctx, next)
+	if err != nil {
+		return err
+	}
+	var failed error
+	for _, t := range h.tokens {
+		if t.id != next.id { // one that cannot be retired must not keep the others alive
+			failed = cmp.Or(failed, v.retire(ctx, h, t, next))
+		}
+	}
+	return failed
+}
+
+// retire removes a token and the slots that are its own.
+func (v *volume) retire(ctx context.Context, h *header, t *token, keep *dataKey) error {
+	for _, slot := range append(slices.Clone(t.Keyslots), t.Planned) {
+		at := slices.Index(h.slots, slot)
+		if at < 0 || slot == keep.slot {
+			continue
+		}
+		owned, err := v.owns(ctx, t, slot)
+		if err != nil {
+			return err
+		}
+		if !owned {
+			continue
+		}
+		// Given a passphrase, cryptsetup checks once more that it opens a slot that remains.
+		if err := v.run(keep.passphrase, "luksKillSlot", "--key-file=-", "--", v.path, slot); err != nil {
+			return err
+		}
+		h.slots = slices.Delete(h.slots, at, at+1)
+	}
+	return v.run(nil, "token", "remove", "--token-id="+t.id, v.path)
+}
+
+// owns reports whether slot was made for t. One that was only planned may have been taken for somebody's passphrase since.
+func (v *volume) owns(ctx context.Context, t *token, slot string) (bool, error) {
+	if slices.Equal(t.Keyslots, []string{slot}) {
+		return true, nil // even if it no longer opens: cryptsetup wipes a slot before it unlists it
+	}
+	passphrase, err := v.decrypt(ctx, t, "")
+	if err != nil {
+		return false, err
+	}
+	defer passphrase.Wipe()
+	return v.fits(slot, passphrase)
+}

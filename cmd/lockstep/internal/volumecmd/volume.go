@@ -1,0 +1,201 @@
+package volumecmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/secret"
+)
+
+// volume is a device together with the cluster that has its key.
+type volume struct {
+	*device
+	app *cli.App
+}
+
+// dataKey is a decrypted token and its key slot.
+type dataKey struct {
+	*token
+	slot       string
+	passphrase secret.Bytes
+}
+
+func (v *volume) report(h *header, keyID, result string) *report {
+	return &report{Device: v.path, UUID: h.uuid, Name: h.name, KeyID: keyID, Result: result}
+}
+
+// connect returns a client for the region of key.
+func (v *volume) connect(key string) (*client.Client, error) {
+	if ref, err := kms.ParseKeyRef(key); err == nil && ref.Scope.Region != "" {
+		return v.app.ConnectIn(ref.Scope.Region)
+	}
+	return v.app.Connect()
+}
+
+// generate makes a data key. It gets the plaintext as open will, so a missing permission shows before the device is touched.
+func (v *volume) generate(ctx context.Context, key, uuid, slot string) (*dataKey, error) {
+	c, err := v.connect(key)
+	if err != nil {
+		return nil, err
+	}
+	t := &token{Type: tokenType, Version: tokenVersion, Keyslots: []string{slot}, Volume: uuid}
+	made, err := c.GenerateDataKey(ctx, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256, EncryptionContext: t.context()})
+	if err != nil {
+		return nil, err
+	}
+	clear(made.Plaintext)
+	t.KeyID, t.Ciphertext = made.KeyID, made.CiphertextBlob
+	passphrase, err := v.decrypt(ctx, t, "")
+	return &dataKey{t, slot, passphrase}, err
+}
+
+// decrypt returns the passphrase in t, which must be under key if one is given.
+func (v *volume) decrypt(ctx context.Context, t *token, key string) (secret.Bytes, error) {
+	c, err := v.connect(t.KeyID)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := c.Decrypt(ctx, &kms.DecryptRequest{KeyID: cmp.Or(key, t.KeyID), CiphertextBlob: t.Ciphertext, EncryptionContext: t.context()})
+	if err != nil {
+		return nil, err
+	}
+	return secret.Bytes(answer.Plaintext), nil
+}
+
+// unlock returns the first of the tokens that opens its slot. There are several after an interrupted rotation.
+func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*dataKey, error) {
+	var failures []error
+	for _, t := range tokens {
+		for _, slot := range t.Keyslots {
+			passphrase, err := v.decrypt(ctx, t, key)
+			if err != nil {
+				failures = append(failures, err)
+				break
+			}
+			fits, err := v.fits(slot, passphrase)
+			if fits {
+				return &dataKey{t, slot, passphrase}, nil
+			}
+			passphrase.Wipe()
+			failures = append(failures, cmp.Or(err, fmt.Errorf("the data key in token %s does not open key slot %s", t.id, slot)))
+		}
+	}
+	if len(failures) == 0 {
+		return nil, fmt.Errorf("%s has no Lockstep token: another tool encrypted it, or 'lockstep volume format' did not finish", v.path)
+	}
+	return nil, fmt.Errorf("cannot unlock %s: %w", v.path, errors.Join(failures...))
+}
+
+// store writes the token of k, and proves that what is on the device now is enough to open it.
+func (v *volume) store(ctx context.Context, k *dataKey) (*header, error) {
+	if err := v.addToken(k.token); err != nil {
+		return nil, err
+	}
+	h, err := v.header()
+	if err != nil {
+		return nil, err
+	}
+	stored := slices.DeleteFunc(slices.Clone(h.tokens), func(t *token) bool { return !slices.Contains(t.Keyslots, k.slot) })
+	proven, err := v.unlock(ctx, stored, "")
+	if err != nil {
+		return nil, err
+	}
+	proven.passphrase.Wipe()
+	k.id = proven.id
+	return h, nil
+}
+
+func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (*report, error) {
+	var id [16]byte
+	rand.Read(id[:])
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // version 4
+	uuid := kms.UUID(id)
+	k, err := v.generate(ctx, key, uuid, "0")
+	if err != nil {
+		return nil, err
+	}
+	defer k.passphrase.Wipe()
+	if err := v.formattable(overwrite); err != nil { // only now, since the cluster may have taken a while
+		return nil, err
+	}
+	if old, err := v.header(); err == nil { // cryptsetup refuses a block device that is in use, but not an image file
+		if name, err := v.mapping(old.uuid); err != nil || name != "" {
+			return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was left as it is", v.path, mapperDir, name))
+		}
+	}
+	args := []string{"luksFormat", v.path, "--batch-mode", "--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512",
+		"--key-file=-", "--key-slot=" + k.slot, "--uuid=" + uuid, "--label=" + labelPrefix + cmp.Or(name, uuid)}
+	if err := v.run(k.passphrase, append(args, noStretching...)...); err != nil {
+		return nil, err
+	}
+	h, err := v.store(ctx, k)
+	if err != nil {
+		return nil, fmt.Errorf("formatting did not finish: %w", err)
+	}
+	return v.report(h, k.KeyID, "formatted"), nil
+}
+
+const mapperDir = "/dev/mapper/"
+
+type openOptions struct {
+	key, name        string
+	readOnly, dryRun bool
+}
+
+func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
+	h, err := v.header()
+	if err != nil {
+		return nil, err
+	}
+	k, err := v.unlock(ctx, h.tokens, o.key)
+	if err != nil {
+		return nil, err
+	}
+	defer k.passphrase.Wipe()
+	h.name = cmp.Or(o.name, h.name)
+	if o.dryRun {
+		return v.report(h, k.KeyID, "would open"), nil
+	}
+	r := v.report(h, k.KeyID, "opened")
+	r.Path = mapperDir + h.name
+	switch name, err := v.mapping(h.uuid); {
+	case err != nil:
+		return nil, err
+	case name == h.name && !o.readOnly:
+		r.Result = "already open"
+		return r, nil
+	case name != "":
+		return nil, fmt.Errorf("%s is already open as %s%s: close it first", v.path, mapperDir, name)
+	}
+	args := []string{"open", v.path, h.name, "--key-file=-", "--key-slot=" + k.slot}
+	if o.readOnly {
+		args = append(args, "--readonly")
+	}
+	if err := v.run(k.passphrase, args...); err != nil {
+		return nil, fmt.Errorf("the key fits, but opening also needs root, dm-crypt in the kernel and a free --name: %w", err)
+	}
+	return r, nil
+}
+
+func (v *volume) close() (*report, error) {
+	h, err := v.header()
+	if err != nil {
+		return nil, err
+	}
+	name, err := v.mapping(h.uuid)
+	if err != nil {
+		return nil, err
+	}
+	if name == "" {
+		return v.report(h, "", "not open"), nil
+	}
+	h.name = name
+	return v.report(h, "", "closed"), v.run(nil, "close", "--", name)
+}

@@ -1,0 +1,150 @@
+// Package volumecmd is 'lockstep volume': LUKS2 volumes whose passphrase is a data key, kept encrypted in the volume's own header.
+//
+// It promises that cryptsetup makes every change to a header, and that a data key reaches it through a pipe only. The invariant that
+// matters most: a key slot is removed only after its successor has been read back from the device, decrypted and tried.
+package volumecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"regexp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/platform"
+)
+
+// commands makes the commands of this package, and holds the flags that they share.
+type commands struct {
+	*cli.App
+	key, name, credentials string
+}
+
+// report is what a command prints.
+type report struct {
+	Device string `json:"device"`
+	UUID   string `json:"uuid"`
+	Name   string `json:"name"`
+	KeyID  string `json:"key_id,omitempty"`
+	Path   string `json:"path,omitempty"` // of the decrypted device
+	Result string `json:"result"`
+}
+
+// validName fits into a LUKS2 label after labelPrefix, and needs no escaping in a path or a unit's name.
+var validName = regexp.MustCompile(`^[A-Za-z0-9][\w-]{0,37}$`)
+
+// Command returns 'lockstep volume'.
+func Command(app *cli.App) *cobra.Command {
+	a := &commands{App: app}
+	cmd := cli.Group("volume", "Encrypt disks with LUKS2 under a key of the cluster",
+		`A volume is a LUKS2 device or image file whose passphrase is a data key. The data
+key is stored in the volume's header, encrypted under a key of the cluster, so
+the volume opens only while that key may be used. Requires Linux and cryptsetup.`,
+		a.format(), a.open(), a.close(), a.rotate())
+	cmd.PersistentFlags().StringVar(&a.key, "key", "", "id, ARN or alias of the key that protects the volume")
+	cli.CredentialsVar(cmd, &a.credentials)
+	return a.ClientFlags(cmd)
+}
+
+// onVolume completes a command whose argument is a device.
+func (a *commands) onVolume(cmd *cobra.Command, do func(context.Context, *volume) (*report, error)) *cobra.Command {
+	cmd.Args = cli.Exactly("DEVICE")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if a.name != "" && !validName.MatchString(a.name) {
+			return cli.Misuse("--name has up to 38 letters, digits, - and _, and begins with a letter or digit")
+		}
+		if err := errors.Join(a.CheckOutput(), platform.Harden()); err != nil {
+			return err
+		}
+		app, err := a.WithCredentials(a.credentials)
+		if err != nil {
+			return err
+		}
+		d, err := newDevice(args[0])
+		if err != nil {
+			return err
+		}
+		r, err := do(cmd.Context(), &volume{d, app})
+		if err != nil {
+			return err
+		}
+		return a.Print(r, func(w io.Writer) {
+			cli.Given(w, "DEVICE", r.Device, "UUID", r.UUID, "NAME", r.Name, "KEY", r.KeyID, "PATH", r.Path, "RESULT", r.Result)
+		})
+	}
+	return cmd
+}
+
+func (a *commands) format() *cobra.Command {
+	cmd := &cobra.Command{Use: "format DEVICE --key KEY", Short: "Make an empty device an encrypted volume",
+		Long: `Writes a LUKS2 header with a new data key to DEVICE. It does not encrypt existing
+data, and refuses a device that is not blank unless --overwrite is given.
+Afterwards, open the volume and make a file system on it.`,
+		Example: "  lockstep volume format /dev/sdb --key alias/db --name db"}
+	cmd.Flags().StringVar(&a.name, "name", "", "the volume opens as /dev/mapper/NAME (default: its UUID)")
+	overwrite := cmd.Flags().Bool("overwrite", false, "destroy whatever is on the device")
+	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) {
+		if a.key == "" {
+			return nil, cli.Misuse("--key is required")
+		}
+		return v.format(ctx, a.key, a.name, *overwrite)
+	}), kms.OpGenerateDataKey.Name, kms.OpDecrypt.Name)
+}
+
+func (a *commands) open() *cobra.Command {
+	cmd := &cobra.Command{Use: "open DEVICE", Short: "Unlock a volume as /dev/mapper/NAME",
+		Long: `Has the cluster decrypt the volume's data key, and opens the volume with it. The
+header names the key; with --key, a volume under any other key is refused.`,
+		Example: "  lockstep volume open /dev/sdb\n  lockstep volume open /dev/sdb --dry-run"}
+	var o openOptions
+	cmd.Flags().StringVar(&a.name, "name", "", "open as /dev/mapper/NAME (default: the name given to format)")
+	cmd.Flags().BoolVar(&o.readOnly, "read-only", false, "refuse writes to the volume")
+	cli.DryRunVar(cmd, &o.dryRun)
+	patience := cmd.Flags().Duration("retry-for", 0, "wait this long for a missing device or a sealed or unreachable cluster")
+	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) {
+		o.key, o.name = a.key, a.name
+		return a.retry(ctx, *patience, func() (*report, error) { return v.open(ctx, o) })
+	}), kms.OpDecrypt.Name)
+}
+
+// retry repeats f while it fails for a reason that passes by itself, as at boot. A refusal ends it at once.
+func (a *commands) retry(ctx context.Context, patience time.Duration, f func() (*report, error)) (*report, error) {
+	end := time.Now().Add(patience)
+	for pause := time.Second / 4; ; pause = min(2*pause, 10*time.Second) {
+		r, err := f()
+		if passing := errors.Is(err, fs.ErrNotExist) || cli.Passing(err); !passing || time.Until(end) <= 0 {
+			return r, err
+		}
+		fmt.Fprintf(a.Err, "waiting: %s\n", cli.OneLine(a.Remedy(err)))
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(min(pause, time.Until(end))):
+		}
+	}
+}
+
+func (a *commands) close() *cobra.Command {
+	return a.onVolume(&cobra.Command{Use: "close DEVICE", Short: "Lock a volume again",
+		Long: `Removes the decrypted device and its key from the kernel. Unmount it first.
+DEVICE is the one that was given to open. This needs neither cluster nor key.`,
+		Example: "  lockstep volume close /dev/sdb"},
+		func(_ context.Context, v *volume) (*report, error) { return v.close() })
+}
+
+func (a *commands) rotate() *cobra.Command {
+	cmd := &cobra.Command{Use: "rotate DEVICE", Short: "Replace a volume's data key, or move it to another key",
+		Long: `Gives the volume a new data key, under --key or else under its present key, and
+then removes the old one. The volume may be in use. Its data is not rewritten,
+and passphrases that you added stay. If the command is interrupted, the volume
+still opens; run it again to finish.`,
+		Example: "  lockstep volume rotate /dev/sdb\n  lockstep volume rotate /dev/sdb --key alias/other"}
+	return cli.Calls(a.onVolume(cmd, func(ctx context.Context, v *volume) (*report, error) { return v.rotate(ctx, a.key) }),
+		kms.OpGenerateDataKey.Name, kms.OpDecrypt.Name)
+}
