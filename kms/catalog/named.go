@@ -25,7 +25,7 @@ func (v *View) NamedKeys(s kms.Scope, after [16]byte) iter.Seq2[*Key, []string] 
 					names = append(names, a.name)
 				}
 			}
-			return !keyLess(pivot, item) || yield(item.key, names)
+			return !keyLess(pivot, item) || yield(item.key(), names)
 		})
 	}
 }

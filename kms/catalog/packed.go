@@ -3,6 +3,7 @@ package catalog
 import (
 	"encoding/hex"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -52,7 +53,9 @@ func (b *builder) classOf(k *kms.Key) *keyClass {
 // pack takes what a key's record says; the other fields are set before.
 func (p *packedKey) pack(k *kms.Key, raw [16]byte) {
 	if !packable(k) {
-		p.whole.Store(p.entry(*k, raw))
+		whole := p.entry(*k, raw)
+		whole.Materials = slices.Clip(whole.Materials) // who appends gets a copy
+		p.whole.Store(whole)
 		return
 	}
 	p.created, p.description, p.tags, p.rotation = k.Created, k.Description, k.Tags, k.Rotation
