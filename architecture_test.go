@@ -72,10 +72,11 @@ var imports = map[string][]string{
 	"kms/service":    {"kms", "kms/gate", "kms/keys", "kms/crypto", "kms/secrets", "kms/identities", "kms/cluster", "secret", "audit/chain"},
 
 	"server/disk":              {"platform", "audit", "metrics", "storage"},
-	"server/replica":           {"platform", "fsm", "level", "storage", "transport", "server/replica/consensus", "server/replica/propose", "server/replica/roster", "server/replica/rpc"},
+	"server/replica":           {"platform", "fsm", "level", "storage", "transport", "server/replica/consensus", "server/replica/logtime", "server/replica/propose", "server/replica/roster", "server/replica/rpc"},
 	"server/replica/consensus": {"fsm", "storage", "transport", "server/replica/rpc"},
 	"server/replica/propose":   {"fsm", "level", "transport", "server/replica/rpc"},
 	"server/replica/roster":    {"fsm", "transport", "server/replica/rpc"},
+	"server/replica/logtime":   {},
 	"server/replica/rpc":       {"transport"},
 
 	"api/wire":     {"kms"},
@@ -83,7 +84,7 @@ var imports = map[string][]string{
 	"status":       {"kms", "api/wire"},
 	"api/console":  {"aead", "kms", "kms/gate", "auth", "auth/policy", "auth/vocabulary", "status", "api/wire", "api/door", "api/sys"},
 	"api/rest":     {"kms", "kms/check", "kms/gate", "auth", "auth/sigv4", "api/wire", "api/door"},
-	"api/aws":      {"kms", "kms/gate", "auth", "auth/sigv4", "api/wire", "api/door"},
+	"api/aws":      {"kms/check", "kms", "kms/gate", "auth", "auth/sigv4", "api/wire", "api/door"},
 	"api/awsquery": {"kms", "kms/check", "kms/gate", "auth", "auth/sigv4", "api/door", "api/aws"},
 	"api/awskms":   {"kms", "kms/check", "kms/gate", "auth", "api/door", "api/aws"},
 	"api/xks":      {"kms", "kms/gate", "kms/crypto", "auth/sigv4", "api/door", "api/aws"},
@@ -100,7 +101,7 @@ var imports = map[string][]string{
 	"server/peerunseal": {"aead", "secret", "seal", "seal/provider", "seal/tpm", "transport"},
 	"server/offline":    {"fsm", "storage", "server/replica/consensus"},
 	"server/snapshots":  {"platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level"},
-	"server": {"status", "api/console", "server/anchor", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
+	"server": {"status", "api/console", "server/anchor", "server/offline", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/vault", "api/sys"},
 
 	"cmd/lockstep": {"status", "text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",

@@ -289,9 +289,9 @@ func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 // mount adds the doors for operations to a router.
 func mount(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service, named func(host string) bool) *rest.Door {
 	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
-	operations.Mount(router)
 	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
 	router.MatcherFunc(door.Path("/")).Handler(d.Methods(map[string]http.HandlerFunc{http.MethodPost: forAWS(awskms.New(edge), awsquery.New(edge, cfg.Regions))}))
+	operations.Mount(router) // after that one route: they are tried in turn
 	xks.New(xks.Config{Edge: edge, Regions: cfg.Regions, Version: version}).Mount(router)
 	return operations
 }

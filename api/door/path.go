@@ -20,7 +20,12 @@ func Path(template string) mux.MatcherFunc {
 			variables++
 		}
 	}
+	head, _, _ := strings.Cut(template, "{")
+	tail := template[strings.LastIndexByte(template, '}')+1:]
 	return func(q *http.Request, match *mux.RouteMatch) bool {
+		if !strings.HasSuffix(q.URL.Path, tail) || !strings.HasPrefix(q.URL.Path, head) { // as for most routes, and cheaper than escaping
+			return false
+		}
 		path := q.URL.EscapedPath()
 		if strings.Count(path, "/") != len(want)-1 {
 			return false

@@ -123,7 +123,7 @@ func ready(r *gate.Request, k *catalog.Key) error {
 // current returns the opened material that a ready key works with now. Only keys that are symmetric
 // have more than one.
 func current(r *gate.Request, k *catalog.Key) (*material.Key, error) {
-	return openedMaterial(r, k, k.Current().Version)
+	return r.View.Material(k, k.Current().Version)
 }
 
 // openedMaterial returns the opened material of one version, which an invalid ciphertext may have named.
@@ -251,9 +251,12 @@ func algorithm(a kms.EncryptionAlgorithm) kms.EncryptionAlgorithm {
 }
 
 func takeAlgorithm(r *gate.Request, m *check.Member, v reflect.Value) error {
-	a := string(algorithm(kms.EncryptionAlgorithm(v.String())))
-	r.Note(m.Name, kms.Printable(a))
-	return m.Shape.Refuse(m.Name, a)
+	if v.IsZero() {
+		r.Note(m.Name, string(kms.AlgorithmSymmetricDefault))
+		return nil
+	}
+	r.Note(m.Name, kms.Printable(v.String()))
+	return m.Shape.Refuse(m.Name, v.String())
 }
 
 func encrypt(r *gate.Request, q *kms.EncryptRequest) (any, error) {

@@ -1,9 +1,11 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"reflect"
 	"slices"
 	"time"
 
@@ -62,9 +64,10 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	ctx = &r.served
 	r.Ctx = ctx
 	r.Parameters = r.noted[:0]
-	if r.use = s.Uses[r.Op].of(c.Request); r.use == nil {
+	if r.use = s.Uses[r.Op]; r.use == nil {
 		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
 	}
+	r.use = cmp.Or(r.use.others[reflect.TypeOf(c.Request)], r.use)
 	ended := false
 	defer func() {
 		if !ended {
@@ -78,8 +81,10 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 }
 
 func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
-	if r.Scope.Region, r.malformed = r.regionOf(r.Call); r.malformed == nil {
-		r.malformed = r.Call.Malformed
+	if region := cmp.Or(r.Call.Region, s.Regions[0]); slices.Contains(s.Regions, region) {
+		r.Scope.Region, r.malformed = region, r.Call.Malformed
+	} else {
+		r.malformed = kms.Errorf(kms.CodeValidation, "The region %s is not served.", kms.Printable(region))
 	}
 	var answer any
 	err := r.Call.Refused
@@ -135,15 +140,4 @@ func untilCanceled(ctx context.Context) (context.Context, context.CancelFunc) {
 		}
 	})
 	return longer, func() { stop(); cancel() }
-}
-
-// regionOf returns the region of a call.
-func (s *Gate) regionOf(c *Call) (string, error) {
-	if c.Region == "" {
-		return s.Regions[0], nil
-	}
-	if !slices.Contains(s.Regions, c.Region) {
-		return "", kms.Errorf(kms.CodeValidation, "The region %s is not served.", kms.Printable(c.Region))
-	}
-	return c.Region, nil
 }

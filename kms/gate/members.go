@@ -67,22 +67,6 @@ func membersOf(t reflect.Type, taking func(shape string) Taker) (all []member) {
 	return all
 }
 
-// take reads all members of a message and returns the error of the first wrong one, so that the audit record shows the others. An empty
-// member counts as not given.
-func (r *Request) take(message reflect.Value, members []member) (first error) {
-	for i := range members {
-		m := &members[i]
-		v := message.FieldByIndex(m.Index)
-		if !m.Required && v.IsZero() {
-			continue
-		}
-		if err := m.take(r, &m.Member, v); err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
-}
-
 // TakeShape is the Taker of members that need no more than the check of their shape.
 func TakeShape(r *Request, m *check.Member, v reflect.Value) error {
 	if err := m.Refuse("", v); err != nil || !m.Noted {

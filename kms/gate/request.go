@@ -61,18 +61,13 @@ type Decision struct {
 	looped policy.Work   // how much earlier ones took, see Another
 	query  auth.Query    // of the latest decision on a key
 	Facts  Facts         // of the latest decision
+	Effect policy.Effect // of the latest decision
 	room   [2]keptValues // memory for Facts.kept, as long as they fit
 
 	Guarding bool             // keep the records that authorize the request: its transaction guards them
 	reads    []auth.Decision  // of a change: the decisions that authorized it
 	granted  []fsm.Guard      // of a change: the grants and accounts that authorized it
 	scanned  []fsm.ScopeGuard // of a change: the scopes that its authorization looked through
-}
-
-// renew forgets the previous decision.
-func (d *Decision) renew() {
-	d.reads, d.granted, d.scanned = d.reads[:0], d.granted[:0], d.scanned[:0]
-	d.Work, d.looped = policy.MaxWork, 0
 }
 
 // Outcome is the result of the call.
@@ -261,7 +256,8 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 
 // Attempt authenticates and decides once, on the current view.
 func (r *Request) Attempt(verdict func(*Request) (any, error)) (any, error) {
-	r.renew()
+	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0] // of the previous decision
+	r.Work, r.looped = policy.MaxWork, 0
 	r.Found, r.UsedKeys, r.Doomed = 0, 0, nil
 	if err := r.authenticate(); err != nil {
 		return nil, err

@@ -197,12 +197,6 @@ func (r *Request) AllowIn(region, action string) error {
 
 // Allow checks a right of the caller. For a change it keeps the records that the decision read, which the transaction guards.
 func (r *Request) Allow(q *auth.Query, f Facts) error {
-	_, err := r.Judge(q, f)
-	return err
-}
-
-// Judge is Allow for callers that need to know the reason of a refusal.
-func (r *Request) Judge(q *auth.Query, f Facts) (policy.Effect, error) {
 	if q.Action == "" {
 		q.Action = r.Op.Action
 	}
@@ -223,18 +217,19 @@ func (r *Request) Judge(q *auth.Query, f Facts) (policy.Effect, error) {
 	f.kept = r.room[:0]
 	r.Facts, q.Context, q.Work = f, &r.Facts, &r.Work
 	d := auth.Decide(q)
+	r.Effect = d.Effect
 	if r.Facts.Err != nil { // a condition key could not be read
-		return d.Effect, r.Facts.Err
+		return r.Facts.Err
 	}
 	if !d.Allow() {
 		if r.Work < 0 {
-			return d.Effect, ErrWork()
+			return ErrWork()
 		}
 		resource := q.Resource
 		if f.Key != nil && f.Alias != "" { // do not tell which key the alias names
 			resource = kms.ARN(r.Partition, f.Key.Scope, f.Alias)
 		}
-		return d.Effect, r.Denied(q.Action, resource)
+		return r.Denied(q.Action, resource)
 	}
 	if r.Guarding {
 		r.reads = append(r.reads, d)
@@ -242,7 +237,7 @@ func (r *Request) Judge(q *auth.Query, f Facts) (policy.Effect, error) {
 			r.guardGrant(f.Key, d.Grant)
 		}
 	}
-	return d.Effect, nil
+	return nil
 }
 
 // Denied is the refusal of an action that the caller may not do.

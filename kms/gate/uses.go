@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"reflect"
+	"slices"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth/policy"
@@ -25,7 +26,7 @@ func NewTable() *Table {
 // read reads the messages of all operations, once everything is bound.
 func (t *Table) read() {
 	for _, bound := range t.Uses {
-		for _, u := range append([]*Use{bound}, bound.others...) {
+		for _, u := range slices.AppendSeq([]*Use{bound}, maps.Values(bound.others)) {
 			u.members = membersOf(u.message, func(shape string) Taker {
 				if take := u.takers[shape]; take != nil {
 					return take
@@ -38,10 +39,10 @@ func (t *Table) read() {
 
 // Use is how one operation is served. Of Read, Change and act one is set.
 type Use struct {
-	message reflect.Type     // of requests
-	members []member         // of the message
-	takers  map[string]Taker // of members that this operation takes in its own way
-	others  []*Use           // for messages of other types
+	message reflect.Type          // of requests
+	members []member              // of the message
+	takers  map[string]Taker      // of members that this operation takes in its own way
+	others  map[reflect.Type]*Use // for messages of other types
 	// check refuses what is wrong with the request whatever the state and no rule on one member says. What it and the takers of
 	// members note, the audit record shows: an allow-list, with no plaintext, ciphertext or secret on it.
 	check func(*Request) error
@@ -71,18 +72,11 @@ type Use struct {
 }
 
 // Or binds the operation for another message than its own.
-func (u *Use) Or(other *Use) { u.others = append(u.others, other) }
-
-// of returns how a message is served.
-func (u *Use) of(message any) *Use {
-	if u != nil {
-		for _, other := range u.others {
-			if reflect.TypeOf(message) == reflect.PointerTo(other.message) {
-				return other
-			}
-		}
+func (u *Use) Or(other *Use) {
+	if u.others == nil {
+		u.others = map[reflect.Type]*Use{}
 	}
-	return u
+	u.others[reflect.PointerTo(other.message)] = other
 }
 
 // Option is what is special to an operation.
@@ -207,8 +201,17 @@ func typed[Q any](check func(*Request, *Q) error) func(*Request) error {
 		if !ok || q == nil {
 			return kms.Errorf(kms.CodeInvalidRequest, "The request is not one of %s.", r.Op.Name)
 		}
-		if err := r.take(reflect.ValueOf(q).Elem(), r.use.members); err != nil {
-			return err
+		var first error // all members are read, so that the audit record shows those that are right
+		for i := range r.use.members {
+			m := &r.use.members[i]
+			if v := reflect.ValueOf(q).Elem().FieldByIndex(m.Index); m.Required || !v.IsZero() { // an empty one counts as not given
+				if err := m.take(r, &m.Member, v); first == nil {
+					first = err
+				}
+			}
+		}
+		if first != nil {
+			return first
 		}
 		return check(r, q)
 	}

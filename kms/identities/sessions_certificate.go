@@ -21,8 +21,8 @@ func isCertificates(r *gate.Request, roleARN string) bool {
 // allows it does not matter. The trust policy sees the trust anchor, as it did when it let the certificate in.
 func deniesLasting(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
 	q.RoleSessionName = r.Principal.Session.Name
-	effect, err := r.Judge(assumption(r, i, "sts:AssumeRole"), gate.Facts{Tags: i.Tags, Asks: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
-	return effect == policy.ExplicitDeny || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
+	err := r.Allow(assumption(r, i, "sts:AssumeRole"), gate.Facts{Tags: i.Tags, Asks: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
+	return r.Effect == policy.ExplicitDeny || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
 }
 
 // lastingSession makes a session that lasts of the one that the client certificate is. The role's trust policy has let the

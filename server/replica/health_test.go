@@ -166,51 +166,6 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestClockMedian(t *testing.T) {
-	const day = int64(24 * time.Hour / time.Millisecond)
-	voters := []string{"a", "b", "c"}
-	for _, tt := range []struct {
-		name  string
-		walls map[string]int64
-		want  int64
-	}{
-		{"nobody: log time runs on", nil, 1000 + 10},
-		{"no majority", map[string]int64{"a": 40 * day}, 1000 + 10},
-		{"agreeing", map[string]int64{"a": 5000, "b": 5002, "c": 5001}, 5001},
-		{"leader ahead", map[string]int64{"a": 5000 + 40*day, "b": 5002, "c": 5001}, 5002},
-		{"two of three, one ahead", map[string]int64{"a": 5000 + 40*day, "b": 5002}, 5002},
-		{"one behind", map[string]int64{"a": 5000, "b": 5002, "c": 5000 - 40*day}, 5000},
-		{"a stranger ahead", map[string]int64{"a": 5000, "b": 5002, "x": 5000 + 40*day}, 5000},
-	} {
-		c := newClocks(1000, 0)
-		now := 10 * time.Millisecond
-		for id, wall := range tt.walls {
-			c.note(id, sample{wall: wall, boot: now})
-		}
-		if got := c.median(voters, now); got != tt.want {
-			t.Errorf("%s: median %d, want %d", tt.name, got, tt.want)
-		}
-	}
-	c := newClocks(1000, 0)
-	c.note("a", sample{wall: 9000, boot: 0})
-	c.note("b", sample{wall: 9000, boot: 0})
-	first := c.next(voters, 0)
-	c.note("a", sample{wall: 2000, boot: time.Second})
-	c.note("b", sample{wall: 2000, boot: time.Second})
-	if second := c.next(voters, time.Second); first != 9000 || second != 9000 {
-		t.Errorf("stamps %d, %d: they went back", first, second)
-	}
-	if c.jumped != time.Second {
-		t.Errorf("the jump was noticed at %v", c.jumped)
-	}
-	if got := c.median(voters, time.Second+clockFresh+time.Second); got != 2000+clockFresh.Milliseconds()+1000 {
-		t.Errorf("without fresh samples the last median does not run on: %d", got)
-	}
-	if c.due(voters, time.Second, 2000) != true || c.due(voters, time.Second, 2001) != false {
-		t.Error("due does not ask the majority")
-	}
-}
-
 func TestLeaderWithWrongClock(t *testing.T) {
 	c := newCluster(t, names(3)...)
 	wrong := c.nodes["node2"]

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/lockstep-kms/lockstep/server/replica/logtime"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -33,7 +34,7 @@ type leadership struct {
 	mu      sync.Mutex
 	told    bool                // guarded by mu: that this node leads
 	members map[string]*contact // guarded by mu; by node id
-	clocks  clocks              // guarded by mu
+	clocks  logtime.Clocks      // guarded by mu
 	digests digests             // guarded by mu
 	checked time.Duration       // guarded by mu: boot time of the last checkpoint proposal
 	worked  time.Duration       // guarded by mu: boot time of the last look for scheduled work
@@ -110,7 +111,7 @@ func (r *Replica) announce(g *leadership) {
 func (r *Replica) newLeadership() *leadership {
 	g := &leadership{term: r.raft.CurrentTerm(), since: r.clock.Boot(), members: map[string]*contact{}, digests: digests{}, entry: semaphore.NewWeighted(everyEntry)}
 	g.ctx, g.cancel = context.WithCancel(r.ctx)
-	g.clocks = newClocks(r.fsm.View().LogTime(), g.since)
+	g.clocks = logtime.New(r.fsm.View().LogTime(), g.since)
 	g.checked, g.worked = g.since, g.since
 	r.tasks.Go(func() { r.becomeReady(g) })
 	return g

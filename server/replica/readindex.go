@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/server/replica/logtime"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -109,7 +110,7 @@ func (r *Replica) poll(ctx context.Context) (polled, error) {
 		return polled{}, r.heedRefusal(err)
 	}
 	r.outcast.Store(nil)
-	r.timeline.Store(&timeline{wall: p.Median, boot: (p.sent + r.clock.Boot()) / 2})
+	r.timeline.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sent + r.clock.Boot()) / 2})
 	r.heed(q, p.Verdict)
 	return p, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/platform"
 	"github.com/lockstep-kms/lockstep/server/replica/consensus"
+	"github.com/lockstep-kms/lockstep/server/replica/logtime"
 	"github.com/lockstep-kms/lockstep/server/replica/propose"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -46,16 +47,16 @@ type Replica struct {
 	overflow   atomic.Uint64              // counts those that Confirm refused for want of a place
 
 	lease     leaseKeeper
-	unfit     atomic.Pointer[string]   // why this node is quarantined; latched
-	split     atomic.Bool              // the digests have no majority
-	outcast   atomic.Pointer[string]   // why the leader does not count this node as a member; nil when it does
-	lacking   atomic.Pointer[string]   // whom an election waits for, when voters have lost their data; nil or "" when none has
-	seeking   atomic.Pointer[string]   // why this node has no place yet; nil when it has one
-	timeline  atomic.Pointer[timeline] // the voters' median clock; nil before the first poll
-	longBound longest                  // longest revocation bound that a lease may still have
-	handed    atomic.Int64             // boot time of the last attempt to hand leadership over
-	resigned  atomic.Bool              // this node is stopping and leads no more
-	offered   atomic.Pointer[offer]    // the last key that OfferKey had accepted; nil: none since the start
+	unfit     atomic.Pointer[string]         // why this node is quarantined; latched
+	split     atomic.Bool                    // the digests have no majority
+	outcast   atomic.Pointer[string]         // why the leader does not count this node as a member; nil when it does
+	lacking   atomic.Pointer[string]         // whom an election waits for, when voters have lost their data; nil or "" when none has
+	seeking   atomic.Pointer[string]         // why this node has no place yet; nil when it has one
+	timeline  atomic.Pointer[logtime.Sample] // the voters' median clock; nil before the first poll
+	longBound longest                        // longest revocation bound that a lease may still have
+	handed    atomic.Int64                   // boot time of the last attempt to hand leadership over
+	resigned  atomic.Bool                    // this node is stopping and leads no more
+	offered   atomic.Pointer[offer]          // the last key that OfferKey had accepted; nil: none since the start
 
 	mu   sync.Mutex
 	jobs []job // guarded by mu
