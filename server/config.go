@@ -45,7 +45,7 @@ type Config struct {
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
 	PeerTLS    TLSFiles `yaml:"peer_tls"`
 	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
-	Replica    bool     `yaml:"replica" help:"serve everything, but never vote or lead; such a node need not be in peers"`
+	Replica    bool     `yaml:"replica" help:"serve everything, without a vote; such a node need not be in peers"`
 
 	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
 

@@ -50,13 +50,11 @@ func (b *Body) Release() {
 var codings = []string{"gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "dcb", "dcz"}
 
 // checkEncoding refuses a compressed body, because a decompressor would keep plaintext in buffers that cannot be wiped.
-func checkEncoding(w http.ResponseWriter, q *http.Request) error {
-	for _, value := range q.Header["Content-Encoding"] {
-		for coding := range strings.SplitSeq(value, ",") {
-			if coding = strings.ToLower(strings.TrimSpace(coding)); slices.Contains(codings, coding) {
-				w.Header().Set("Accept-Encoding", "identity") // RFC 9110, 15.5.16
-				return kms.Errorf(kms.CodeUnsupportedEncoding, "The body is compressed (Content-Encoding: %s). Send it as it is, without that header.", coding)
-			}
+func checkEncoding(w http.ResponseWriter, value string) error {
+	for coding := range strings.SplitSeq(value, ",") {
+		if coding = strings.ToLower(strings.TrimSpace(coding)); slices.Contains(codings, coding) {
+			w.Header().Set("Accept-Encoding", "identity") // RFC 9110, 15.5.16
+			return kms.Errorf(kms.CodeUnsupportedEncoding, "The body is compressed (Content-Encoding: %s). Send it as it is, without that header.", coding)
 		}
 	}
 	return nil
@@ -68,8 +66,10 @@ func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err err
 	if q.ContentLength == 0 {
 		return b, nil
 	}
-	if err := checkEncoding(w, q); err != nil {
-		return b, err
+	for _, value := range q.Header["Content-Encoding"] {
+		if err := checkEncoding(w, value); err != nil {
+			return b, err
+		}
 	}
 	if q.ContentLength > d.bodyLimit {
 		return b, d.tooLarge(w)

@@ -60,7 +60,6 @@ func cryptoRoutes() []Route {
 	}
 }
 
-// keyRoutes are those of keys: what they are, their lifecycle, policies, tags, material and grants.
 func batchRoutes() []Route {
 	return []Route{
 		batch[kms.EncryptBatchRequest](kms.OpEncrypt, "/v1/keys/{key}/encrypt-batch", "Encrypts up to 500 plaintexts, each with its own outcome."),
@@ -69,6 +68,7 @@ func batchRoutes() []Route {
 	}
 }
 
+// keyRoutes are those of keys: what they are, their lifecycle, policies, tags, material and grants.
 func keyRoutes() []Route {
 	return []Route{
 		of(kms.OpCreateKey, "POST", "/v1/keys", "Creates a key."),

@@ -166,7 +166,7 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 		}
 		fmt.Fprintf(a.Err, "%s may join: start and unseal it\n", next)
 	}
-	replica := has(answer, old, func(m kms.Member) bool { return m.Replica }) // only then its successor needs no vote
+	replica := has(answer, old, func(m kms.Member) bool { return m.Replica && !m.Voter }) // only then its successor needs no vote
 	for !has(answer, next, func(m kms.Member) bool { return (m.Voter || replica) && m.Healthy && !m.Sealed }) {
 		if !replica && has(answer, next, func(m kms.Member) bool { return m.Replica }) {
 			return fmt.Errorf("%s is a replica and cannot take over a vote, so %s stays; restart it without the setting replica", next, old)

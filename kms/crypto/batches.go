@@ -100,7 +100,7 @@ type pairing struct {
 	resource  audit.Resource
 	refusal   error
 	malformed bool // the refusal holds whatever the state
-	keyless   bool // its ciphertexts lead to no key that the caller may know of
+	keyless   bool // no key was found for its ciphertexts that the caller may know of
 
 	items, served int
 	failure       error // of the first item that failed
@@ -111,6 +111,7 @@ type pairing struct {
 func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (*pairing, error)) (any, error) {
 	b := &batch{r: r, decided: map[pairID]*pairing{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
+	defer func() { r.Parts, r.UsedKeys = b.parts(), 0 }() // also of a call that fails halfway
 	for i := range items {
 		out := &answer.Results[i]
 		p, err := serve(b, &items[i], out)
@@ -133,7 +134,6 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 		}
 		p.failures[e.Code]++
 	}
-	r.Parts, r.UsedKeys = b.parts(), 0
 	return answer, nil
 }
 
@@ -160,7 +160,7 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 	}
 	b.decided[id] = p
 	if more, err := b.r.Another(); !more {
-		p.refusal = cmp.Or(err, gate.ErrWork())
+		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The policies take too much work for so many keys and contexts in one batch: send this item in another.")))
 		return p
 	}
 	p.key, p.refusal = decide()
@@ -168,27 +168,34 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 	return p
 }
 
-// parts makes one record for each key, and more where its contexts do not fit into one. Items for which no key was found stand with the
-// first key.
+// parts makes one record for each key, and more where its contexts do not fit into one. Denied items have a record of their own, or a search
+// for denials would miss them. Other items without a key stand with the first key of the caller's account.
 func (b *batch) parts() (parts []gate.Part) {
-	var first audit.Resource
-	for _, p := range b.all {
-		first = cmp.Or(first, p.resource)
+	type subject struct {
+		audit.Resource
+		denied bool
 	}
-	var resources []audit.Resource
-	of := map[string][]*pairing{}
+	var own audit.Resource
+	if i := slices.IndexFunc(b.all, func(p *pairing) bool { return p.resource.AccountID == b.r.Scope.Account }); i >= 0 {
+		own = b.all[i].resource
+	}
+	var subjects []subject
+	of := map[subject][]*pairing{}
 	for _, p := range b.all {
-		resource := cmp.Or(p.resource, first)
-		if of[resource.ARN] == nil {
-			resources = append(resources, resource)
+		s := subject{p.resource, kms.CodeOf(p.failure) == kms.CodeAccessDenied}
+		if s.ARN == "" && !s.denied {
+			s.Resource = own
 		}
-		of[resource.ARN] = append(of[resource.ARN], p)
+		if of[s] == nil {
+			subjects = append(subjects, s)
+		}
+		of[s] = append(of[s], p)
 	}
-	for _, resource := range resources {
-		pairings := of[resource.ARN]
+	for _, s := range subjects {
+		pairings := of[s]
 		for entries := gate.Each(pairings, (*pairing).entry); len(entries) > 0; {
 			contexts, n := audit.FirstEntries("contexts", entries)
-			parts = append(parts, partOf(resource, pairings[:n], contexts))
+			parts = append(parts, partOf(s.Resource, pairings[:n], contexts))
 			entries, pairings = entries[n:], pairings[n:]
 		}
 	}

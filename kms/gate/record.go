@@ -16,7 +16,7 @@ type Recorded struct {
 	Parameters []audit.Pair      // see Use.check; in noted as long as they fit
 	resources  [2]audit.Resource // those that were found
 	Found      int
-	Parts      []Part   // of an itemized call that is answered
+	Parts      []Part   // of an itemized call
 	eventID    [16]byte // of the record
 }
 
@@ -50,10 +50,11 @@ func (r *Request) audit(answer any, err error) error {
 	if err != nil {
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
-	} else if len(r.Parts) > 0 {
-		return r.auditParts(rec)
 	} else {
 		rec.Response = r.elements(answer)
+	}
+	if len(r.Parts) > 0 {
+		return r.auditParts(rec)
 	}
 	blocked := r.Audit.Append(&rec)
 	if blocked != nil && (r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown) {

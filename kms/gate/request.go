@@ -230,7 +230,8 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 	for met := false; ; {
 		answer, err := r.Attempt(verdict)
 		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed {
-			if r.unconfirmed = r.confirm(ctx); r.unconfirmed == nil || r.use.itemized {
+			if r.unconfirmed = r.confirm(ctx); r.unconfirmed == nil || r.use.itemized && r.Replica.Lease() == nil {
+				r.look() // a lease vouches for what is opened now
 				answer, err = r.Attempt(verdict)
 			}
 			if err != nil && r.unconfirmed != nil {
@@ -258,7 +259,7 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 func (r *Request) Attempt(verdict func(*Request) (any, error)) (any, error) {
 	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0] // of the previous decision
 	r.Work, r.looped = policy.MaxWork, 0
-	r.Found, r.UsedKeys, r.Doomed = 0, 0, nil
+	r.Found, r.UsedKeys, r.Doomed, r.Parts = 0, 0, nil, nil
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,9 +57,9 @@ func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 		item("one", a), item("two", b), item("", a), item("four", a), item("five", map[string]string{"k": strings.Repeat("v", 9000)}),
 	}}, "", kms.CodeAccessDenied, kms.CodeValidation, "", kms.CodeValidation)
 	records := w.Records()[before:]
-	shown := `{"contexts":[{"encryptionContext":{"tenant":"a"},"items":2},{"encryptionContext":{"tenant":"b"},"errors":{"access_denied":1},"items":1},` +
-		`{"encryptionContext":{"tenant":"a"},"errors":{"validation":1},"items":1},{"errors":{"validation":1},"items":1}],"failed":3,"items":5,"keyId":"` + key + `"}`
-	if len(records) != 1 || textOfRecord(records[0]["requestParameters"]) != shown || records[0]["eventName"] != "Encrypt" {
+	shown := `{"contexts":[{"encryptionContext":{"tenant":"a"},"items":2},` +
+		`{"encryptionContext":{"tenant":"a"},"errors":{"validation":1},"items":1},{"errors":{"validation":1},"items":1}],"failed":2,"items":4,"keyId":"` + key + `"}`
+	if len(records) != 2 || records[1]["errorCode"] != "access_denied" || textOfRecord(records[0]["requestParameters"]) != shown || records[0]["eventName"] != "Encrypt" {
 		t.Errorf("records: %s", textOfRecord(records))
 	}
 	if last := textOfRecord(w.must(t, w.alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})); !strings.Contains(last, records[0]["eventID"].(string)) {
@@ -91,7 +92,7 @@ func TestBatchHasARecordForEachKey(t *testing.T) {
 	before := len(w.Records())
 	batchOn(t, w.Node, w.alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeInvalidCiphertext)
 	records := w.Records()[before:]
-	if all := textOfRecord(records); len(records) != 3 || strings.Contains(all, foreign) || strings.Count(all, "keyUnknown") != 2 {
+	if all := textOfRecord(records); len(records) != 4 || strings.Contains(all, foreign) || strings.Count(all, "keyUnknown") != 2 {
 		t.Fatal(all)
 	}
 	for i, key := range keys {
@@ -134,6 +135,20 @@ func TestBatchOnANodeThatIsBehind(t *testing.T) {
 	n.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("full") }})
 	_, err = n.Do(w.alice, kms.OpDecrypt, &q)
 	want(t, "without a record", err, kms.CodeAuditBlocked)
+}
+
+// A revocation that arrives while a batch waits in vain for the leader counts for all its items.
+func TestBatchSeesWhatCameWhileItWaited(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	ciphertext := w.encrypt(t, w.alice, key, "p", nil)
+	n := w.behind(t)
+	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	n.Break(servicetest.Faults{Confirm: func() error {
+		return cmp.Or(n.CatchUp(t.Context()), error(kms.Errorf(kms.CodeCannotConfirm, "no leader")))
+	}})
+	batchOn(t, n, w.alice, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: ciphertext}, {CiphertextBlob: changed(ciphertext, 60)}}},
+		kms.CodeCannotConfirm, kms.CodeCannotConfirm)
 }
 
 func TestBatchOfDataKeys(t *testing.T) {

@@ -146,7 +146,7 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 		return roster.Node{}, err
 	}
 	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
-		if old.NodeID != next.NodeID || old.Removed {
+		if old.NodeID == "" || old.Removed {
 			return roster.Node{}, rpc.Errorf(rpc.KindRefused, "replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
 		}
 		next.Replica = false // a member stays what it is until then; the level waits for the rest of its record
