@@ -34,3 +34,12 @@ func TestSecretsAreNotDestroyedUnasked(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretThatIsNotJSON(t *testing.T) {
+	env := serve(t, &node{})
+	for value, line := range map[string]string{"": "line 1;", "{\n\"a\": 1,\n}": "line 3;"} {
+		if code, _, stderr := lockstep(t, env, value, "secret", "put", "kv/a"); code != 1 || !strings.Contains(stderr, line) {
+			t.Errorf("%q: %d %s", value, code, stderr)
+		}
+	}
+}

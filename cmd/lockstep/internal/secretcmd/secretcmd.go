@@ -2,6 +2,7 @@
 package secretcmd
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -40,7 +41,7 @@ is such an alias, and else the managed key alias/aws/kv.`,
 		Example: "  lockstep secret put kv/shop/db --in db.json\n  lockstep secret put mariadb/1 --random data"}
 	in := cmd.Flags().String("in", "", "read the value from this `file`")
 	random := cmd.Flags().String("random", "", "write 32 random bytes, in hex, as this `field`")
-	cas := cmd.Flags().Int("cas", 0, "write only if this is the newest `version`; 0: none")
+	cas := cmd.Flags().Int("cas", 0, "only if this is the newest `version`; 0: none")
 	cli.KeyVar(cmd, &r.KeyID, "key", "encrypt under this key")
 	cmd.MarkFlagsMutuallyExclusive("in", "random")
 	fill := func(args []string) (err error) {
@@ -48,7 +49,7 @@ is such an alias, and else the managed key alias/aws/kv.`,
 			r.CAS = cas
 		}
 		if *random == "" {
-			r.Value, err = a.Text(*in)
+			r.Value, err = a.value(*in)
 			return err
 		}
 		var key [32]byte
@@ -63,6 +64,18 @@ is such an alias, and else the managed key alias/aws/kv.`,
 			cli.Pairs(w, "DESTROYED", n)
 		}
 	})
+}
+
+// value reads a secret's value. Of a mistake it tells the line only: the decoder's words would quote the secret.
+func (a commands) value(file string) (kms.Sensitive, error) {
+	text, err := a.Text(file)
+	if err != nil {
+		return nil, err
+	}
+	if wrong, is := errors.AsType[*json.SyntaxError](json.Unmarshal(text, &struct{}{})); is {
+		return nil, fmt.Errorf(`the value is not JSON, at line %d; write an object such as {"password":"..."}`, 1+bytes.Count(text[:max(0, wrong.Offset-1)], []byte("\n")))
+	}
+	return text, nil
 }
 
 func (a commands) get() *cobra.Command {
@@ -120,7 +133,7 @@ func (a commands) update() *cobra.Command {
 		Long: `Changes the settings that are given. Never set --max-versions for a database's
 key: its files and backups need the old versions.`,
 		Example: "  lockstep secret update kv/shop/db --cas-required --metadata owner=shop"}
-	keep := cmd.Flags().Int("max-versions", 0, "a write destroys all but so many versions; 0: none")
+	keep := cmd.Flags().Int("max-versions", 0, "writes destroy all but so many; 0: keep all")
 	cas := cmd.Flags().Bool("cas-required", false, "refuse writes without --cas")
 	notes := cmd.Flags().StringArray("metadata", nil, "`NAME=VALUE`, repeatable; replaces all notes")
 	cmd.MarkFlagsOneRequired("max-versions", "cas-required", "metadata")
