@@ -41,14 +41,17 @@ func batched(one func(*request) (object, error), failure int) handler {
 		results, failed := make([]object, len(items)), 0
 		a := &answer{data: object{"batch_results": results}}
 		for i, item := range items {
+			if i > 0 && r.http.Context().Err() != nil {
+				return nil, kms.Errorf(kms.CodeUnavailable, "the request was canceled")
+			}
 			r.fields = item
 			reference := item.text("reference")
 			data, err := one(r)
 			if err != nil {
-				status, message := render(kms.AsError(err))
-				if status != http.StatusBadRequest { // it is about the caller, the node or a missing key
+				if status, _ := render(kms.AsError(err)); status != http.StatusBadRequest { // it is about the caller, the node or a missing key
 					return nil, keyError(err)
 				}
+				_, message := render(kms.AsError(keyError(err)))
 				data = object{"error": message}
 				failed++
 			}

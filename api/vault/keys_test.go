@@ -85,3 +85,16 @@ func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
 	c.node.Break(servicetest.Faults{})
 	c.get("transit/keys/k").is(200, `"latest_version":3`)
 }
+
+func TestANewReplicaDoesNotBringOldVersionsBack(t *testing.T) {
+	c := newCaller(t).at(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}})
+	c.cluster.TakeLevel()
+	c.direct(kms.OpCreateKey, &kms.CreateKeyRequest{AliasName: "alias/k", MultiRegion: true})
+	c.transit("keys/k/rotate", "").is(200)
+	c.transit("keys/k/config", `"min_decryption_version":2`).is(200)
+	a := c.direct(kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: "alias/k", ReplicaRegion: "eu-west-1"}).(*kms.ReplicateKeyAnswer)
+	if a.Key.MinDecryptionVersion != 2 {
+		t.Errorf("the replica is %+v", a)
+	}
+	c.with("Lockstep-Region", "eu-west-1").get("transit/keys/k").is(404) // aliases are regional
+}

@@ -2,8 +2,10 @@ package vault
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"fmt"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -205,5 +207,20 @@ func TestWhatCannotBeHonouredIsRefusedAndChangesNothing(t *testing.T) {
 	c.get("transit/export/encryption-key/k").is(400, "never leave")
 	if c.cluster.State().Index() != before {
 		t.Error("a refused request changed something")
+	}
+}
+
+func TestABatchEndsWhenItsCallerIsGone(t *testing.T) {
+	c := newCaller(t)
+	c.transit("keys/k", "").is(200)
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	c.node.Break(servicetest.Faults{Audit: func([]byte) error { hangUp(); return nil }})
+	q := httptest.NewRequestWithContext(ctx, "PUT", "/v1/transit/datakey/wrapped/k", strings.NewReader(`{"batch_input":[{},{},{}]}`))
+	q.Header = c.header
+	before := len(c.node.Records())
+	c.door.ServeHTTP(httptest.NewRecorder(), q)
+	if n := len(c.node.Records()) - before; n != 1 {
+		t.Errorf("%d items were served", n)
 	}
 }

@@ -101,6 +101,9 @@ func describeKey(w io.Writer, answer *kms.KeyAnswer) {
 		"ORIGIN", k.Origin, "DESCRIPTION", k.Description, "CREATED", k.CreatedAt)
 	cli.Given(w, "ALGORITHMS", algorithms(k), "MATERIAL", k.CurrentKeyMaterialID, "MATERIAL EXPIRES", k.ValidTo,
 		"DELETED ON", k.DeletionDate, "DELETION WINDOW", days(int(k.PendingDeletionWindowInDays)))
+	if k.MinDecryptionVersion > 0 {
+		cli.Row(w, "DECRYPTS", fmt.Sprintf("version %d and later", k.MinDecryptionVersion))
+	}
 	if k.KeyManager == kms.ManagerAWS {
 		cli.Row(w, "MANAGED BY", "the account's alias/aws name")
 	}
