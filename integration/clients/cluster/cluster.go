@@ -25,6 +25,9 @@ import (
 type Options struct {
 	Regions []string // served regions, the first is the default; nil: us-east-1 and eu-west-1
 	TLS     bool     // the API is served over TLS by servers configured one by one, as on real machines
+
+	// Uninitialized, with TLS, leaves making the keys and all unsealing to the test.
+	Uninitialized bool
 }
 
 // Cluster is a running cluster of three unsealed nodes.
@@ -145,7 +148,7 @@ func start(o Options) (_ *Cluster, err error) {
 		}
 	}()
 	if o.TLS {
-		return c, c.startServers(o.Regions)
+		return c, c.startServers(o.Regions, o.Uninitialized)
 	}
 	return c, c.startDev(o.Regions)
 }

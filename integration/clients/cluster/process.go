@@ -197,7 +197,7 @@ type servers struct {
 	shares    []string
 }
 
-func (c *Cluster) startServers(regions []string) error {
+func (c *Cluster) startServers(regions []string, uninitialized bool) error {
 	path, err := binary()
 	if err != nil {
 		return err
@@ -230,8 +230,10 @@ func (c *Cluster) startServers(regions []string) error {
 			return err
 		}
 	}
-	if err := s.initialize(c); err != nil {
-		return fmt.Errorf("%w\n%s", err, tail(s.log(0)))
+	if !uninitialized {
+		if err := s.initialize(c); err != nil {
+			return fmt.Errorf("%w\n%s", err, tail(s.log(0)))
+		}
 	}
 	for n := range 3 {
 		if err := s.unseal(n); err != nil {
@@ -308,6 +310,9 @@ func (s *servers) initialize(c *Cluster) error {
 
 // unseal gives node n its shares until it serves. A share that it has already is refused and no obstacle.
 func (s *servers) unseal(n int) error {
+	if s.shares == nil { // the test has them
+		return s.formed(n)
+	}
 	env := append(s.env[1:2:2], "LOCKSTEP_ADDR="+s.addrs[n])
 	return eventually("unsealing", func() error {
 		_, err := run(env, "", "health", "--addr", s.addrs[n])
