@@ -82,7 +82,7 @@ func TestEveryDoorIsAsked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range door.Names {
-		if requests[name].path == "" {
+		if requests[name].path == "" && name != kms.ConsoleDoor { // which needs a node; TestFailuresAreLogged in api/console asks it
 			t.Errorf("the door %s has no row in requests", name)
 		}
 		if !strings.Contains(string(page), "`"+name+"`") {

@@ -116,6 +116,7 @@ func relative(t time.Time) string {
 var (
 	hump  = regexp.MustCompile(`([a-z])([A-Z])`)
 	terms = map[string]string{"ENCRYPT_DECRYPT": "Encrypt and decrypt", "SIGN_VERIFY": "Sign and verify", "GENERATE_VERIFY_MAC": "Make and verify MACs",
+		"KEY_AGREEMENT": "Agree on secrets", "ENCAPSULATE_DECAPSULATE": "Encapsulate secrets",
 		"AWS_KMS": "Made in the cluster", "EXTERNAL": "Imported", "GenerateMac": "Make the MAC", "VerifyMac": "Verify",
 		kms.EventRotateKey: "Rotation", kms.EventDeleteKey: "Deletion", kms.EventDeleteExpiredKeyMaterial: "Expiry"}
 )

@@ -160,6 +160,9 @@ func digest(text string) string {
 
 // pairs reads lines of NAME=VALUE.
 func pairs(text string) (map[string]string, error) {
+	if strings.TrimSpace(text) == "" {
+		return nil, nil // operations tell none from an empty list
+	}
 	all := map[string]string{}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" {

@@ -44,20 +44,20 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, now, decided := newSearch(r, q.Query), r.LogNow(), 0
+	s, decided := newSearch(r, q.Query), 0
 	answer := &kms.SearchKeysAnswer{Keys: []kms.FoundKey{}}
 	cut := func() (_ any, err error) {
 		answer.NextMarker, err = sealResources(r, last)
 		return answer, err
 	}
-	for k, aliases := range r.View.NamedKeys(r.Scope, last) {
+	for k := range r.View.Glances(r.Scope, last, r.LogNow()) {
 		if !named {
-			aliases = nil
+			k.Aliases = k.Aliases[:0]
 		}
 		if s.read > maxSearchRead {
 			return cut()
 		}
-		if (q.KeySpec == "" || string(k.Spec) == q.KeySpec) && (q.KeyState == "" || string(k.StateAt(now)) == q.KeyState) && s.matches(k, aliases, k.Tags) {
+		if (q.KeySpec == "" || string(k.Spec) == q.KeySpec) && (q.KeyState == "" || string(k.State) == q.KeyState) && s.matches(k, k.Tags) {
 			goOn, err := r.Another()
 			if err != nil {
 				return nil, err
@@ -65,7 +65,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 			if decided++; decided > maxSearchDecided || !goOn {
 				return cut()
 			}
-			switch found, err := s.show(r, k, aliases); {
+			switch found, err := s.show(r, k); {
 			case err != nil:
 				return nil, err
 			case found == nil:
@@ -98,18 +98,18 @@ func newSearch(r *gate.Request, query string) *search {
 	return s
 }
 
-func (s *search) matches(k *catalog.Key, aliases []string, tags map[string]string) bool {
+func (s *search) matches(k *catalog.Glance, tags map[string]string) bool {
 	if len(s.words) == 0 {
 		return true
 	}
 	text := append(s.text[:0], k.Description...)
-	for _, name := range aliases {
+	for _, name := range k.Aliases {
 		text = append(append(text, ' '), name...)
 	}
 	for name, value := range tags {
 		text = append(append(append(append(text, ' '), name...), '='), value...)
 	}
-	s.text = append(append(lower(text), ' '), k.ID...)
+	s.text = k.AppendID(append(lower(text), ' '))
 	s.read += len(s.text)
 	return !slices.ContainsFunc(s.words, func(word []byte) bool { return !bytes.Contains(s.text, word) })
 }
@@ -128,16 +128,17 @@ func lower(text []byte) []byte {
 }
 
 // show returns what the caller may see of a key that matches; nil if that is nothing, or does not match.
-func (s *search) show(r *gate.Request, k *catalog.Key, aliases []string) (*kms.FoundKey, error) {
+func (s *search) show(r *gate.Request, g *catalog.Glance) (*kms.FoundKey, error) {
+	k := g.Key()
 	if ok, err := permitted(r.AllowKey(k, kms.OpDescribeKey.Action, "", nil)); !ok {
 		return nil, err
 	}
 	tagged, err := showsTags(r, k)
-	if err != nil || !tagged && !s.matches(k, aliases, nil) {
+	if err != nil || !tagged && !s.matches(g, nil) {
 		return nil, err
 	}
-	found := &kms.FoundKey{KeyID: k.ID, ARN: k.ARN, KeyState: k.StateAt(r.LogNow()), KeySpec: k.Spec, Description: k.Description,
-		CreatedAt: kms.Time(k.Created), Aliases: slices.Clone(aliases)}
+	found := &kms.FoundKey{KeyID: k.ID, ARN: k.ARN, KeyState: g.State, KeySpec: k.Spec, Description: k.Description,
+		CreatedAt: kms.Time(k.Created), Aliases: slices.Clone(g.Aliases)}
 	if tagged {
 		found.Tags = sortedTags(k)
 	}

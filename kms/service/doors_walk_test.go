@@ -176,7 +176,7 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 	}
 	least := map[string]int{"rest": 130, "awskms": 50, "iam": 80, "sts": 4, "xks": 4, "vault": 9}
 	for _, name := range door.Names {
-		if doors[name] < max(least[name], 1) {
+		if doors[name] < max(least[name], 1) && name != kms.ConsoleDoor { // which has pages, not operations; api/console walks them
 			t.Errorf("the door %s serves %d operations", name, doors[name])
 		}
 		delete(doors, name)

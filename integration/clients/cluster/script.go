@@ -7,21 +7,14 @@ import (
 	"testing"
 )
 
-// Script runs a bash script in which lockstep is the command line, with the cluster's address and access key, and returns what it printed.
+// Script is Shell for a script that has to succeed.
 func (c *Cluster) Script(tb testing.TB, script string) string {
 	tb.Helper()
-	path, err := binary()
+	out, err := c.Shell(tb, script)
 	if err != nil {
-		tb.Fatal(err)
+		tb.Fatalf("%v\n%s", err, out)
 	}
-	cmd := exec.Command("bash", "-ec", `lockstep() { "$0" "$@"; }; `+script, path)
-	cmd.Env = append(cleanEnvironment(), "LOCKSTEP_ADDR="+strings.Join(c.Nodes, ","), "LOCKSTEP_CACERT="+c.CAFile,
-		"LOCKSTEP_ACCESS_KEY_ID="+c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+c.SecretAccessKey)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		tb.Fatalf("%s: %v\n%s", script, err, out)
-	}
-	return string(out)
+	return out
 }
 
 // AwaitLeader returns when each of these nodes has confirmed its state with a leader.

@@ -86,12 +86,12 @@ func (b *browser) text(selector string) string {
 func (b *browser) until(condition string) {
 	b.Helper()
 	tick := time.Tick(30 * time.Millisecond)
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick {
+	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); <-tick {
 		if ok, _ := chromedp.Run(b.ctx, chromedp.Evaluate[bool](`document.readyState == "complete" && Boolean(`+condition+`)`)); ok {
 			return
 		}
 	}
-	b.Fatalf("never true: %s\nat %s:\n%s", condition, eval[string](b, "location.href"), b.text("body"))
+	b.Fatalf("never true: %s\nat %s:\n%.700s", condition, eval[string](b, "location.href"), b.text("main, body:not(:has(main))"))
 }
 
 // sees waits for texts on the page.

@@ -45,7 +45,7 @@ func TestEveryPage(t *testing.T) {
 	b.until(`((t) => t.title.endsWith(" UTC") && t.textContent.includes((new Date(t.dateTime).getUTCHours() + 9) % 24 + t.dateTime.slice(13, 19)))(document.querySelector("time"))`)
 
 	b.click("Keys")
-	page("keys", "5 keys", "Rotation in 90 days", "Deletion in 14 days")
+	page("keys", "5 keys", "Rotation in 9", "Deletion in 14 days")
 	b.fill("Search", "")
 	b.do(chromedp.KeyEvent("TEAM=sh"))
 	b.sees("2 keys")

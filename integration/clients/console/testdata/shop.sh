@@ -1,4 +1,5 @@
 # An account with something in it.
+: "${LOCKSTEP_ADDR:?name the cluster of the test}"
 iam=arn:aws:iam::000000000000
 key() { lockstep key create --alias "alias/$1" --description "$2" "${@:3}"; }
 key orders "Addresses and notes in the orders database" --tag team=shop --tag stage=production

@@ -1,0 +1,67 @@
+package catalog
+
+import (
+	"encoding/hex"
+	"iter"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Glance is what a search reads of a key. It costs no allocation, where the Key of an idle one costs several.
+type Glance struct {
+	KeyKind
+	Raw         [16]byte
+	Description string
+	Tags        map[string]string
+	Aliases     []string
+
+	item keyItem
+}
+
+// Key returns all of the key.
+func (g *Glance) Key() *Key { return g.item.key() }
+
+// AppendID appends the key's id.
+func (g *Glance) AppendID(text []byte) []byte {
+	if k := g.item.packed.whole.Load(); k != nil {
+		return append(text, k.ID...)
+	}
+	text = hex.AppendEncode(text, g.Raw[:4])
+	for _, group := range [...][]byte{g.Raw[4:6], g.Raw[6:8], g.Raw[8:10], g.Raw[10:]} {
+		text = hex.AppendEncode(append(text, '-'), group)
+	}
+	return text
+}
+
+func (g *Glance) at(item keyItem, now int64) {
+	p := item.packed
+	g.item, g.Raw, g.KeyKind, g.Description, g.Tags = item, item.raw(), p.class.KeyKind, p.description, p.tags
+	if k := p.whole.Load(); k != nil { // only these have material that expires
+		g.State, g.Description, g.Tags = k.StateAt(now), k.Description, k.Tags
+	}
+}
+
+// Glances yields the keys after one, in the order of Keys, with their states at a time. It walks keys and aliases side by side, so
+// it looks nothing up. The Glance is used again for the next key.
+func (v *View) Glances(s kms.Scope, after [16]byte, now int64) iter.Seq[*Glance] {
+	return func(yield func(*Glance) bool) {
+		r := v.region(s)
+		if r == nil {
+			return
+		}
+		aliases := r.byTarget.Iter()
+		defer aliases.Release()
+		more := aliases.Seek(targetPivot(after, ""))
+		var g Glance
+		pivot := keyPivot(after)
+		r.keys.Ascend(pivot, func(item keyItem) bool {
+			for g.Aliases = g.Aliases[:0]; more && !keyLess(item, aliases.Item().keyItem); more = aliases.Next() {
+				if a := aliases.Item(); !keyLess(a.keyItem, item) {
+					g.Aliases = append(g.Aliases, a.name)
+				}
+			}
+			g.at(item, now)
+			return !keyLess(pivot, item) || yield(&g)
+		})
+	}
+}
