@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
 // object is a JSON object. A nil map or slice is written as null.
@@ -87,6 +88,10 @@ func render(e *kms.Error) (status int, message string) {
 	case kms.CodeOutcomeUnknown:
 		// Vault's Go client repeats a write after any 5xx but this one, and nothing marks it as the same: a key would rotate twice.
 		return http.StatusNotImplemented, "the change may or may not have been made: read the current state before you send it again"
+	case kms.CodeAuditBlocked:
+		if errors.Is(e, gate.ErrApplied) {
+			return http.StatusNotImplemented, "the change was made, but its audit record could not be written yet: do not send it again"
+		}
 	}
 	if e.Code.Class() == kms.ClassState {
 		return http.StatusBadRequest, message

@@ -2,12 +2,14 @@ package vault
 
 import (
 	"bytes"
+	"errors"
 	"net/http"
 	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/crypto"
 )
 
 // maxBatch is how many items batch_input may have.
@@ -17,7 +19,7 @@ const maxBatch = 1000
 const maxShared = 8192
 
 // payloads are the members that an item never takes from the request around it. hvac sends a dummy beside batch_input.
-var payloads = []string{"plaintext", "ciphertext", "input", "signature", "hmac"}
+var payloads = []string{"plaintext", "ciphertext", "input", "signature", "hmac", "reference"}
 
 // batched makes the handler of a route that takes one input, or batch_input. Each item is a call of the gate with its own decision
 // and audit record. failure is the status of a batch in which an item failed.
@@ -48,10 +50,10 @@ func batched(one func(*request) (object, error), failure int) handler {
 			reference := item.text("reference")
 			data, err := one(r)
 			if err != nil {
-				if status, _ := render(kms.AsError(err)); status != http.StatusBadRequest { // it is about the caller, the node or a missing key
+				if kms.CodeOf(err).Class() != kms.ClassInvalid && !errors.Is(err, crypto.ErrTooOld) { // it is about the caller, the node or the key
 					return nil, keyError(err)
 				}
-				_, message := render(kms.AsError(keyError(err)))
+				_, message := render(kms.AsError(err))
 				data = object{"error": message}
 				failed++
 			}

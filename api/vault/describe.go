@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/keys"
 )
 
@@ -37,8 +38,13 @@ var keyTypes = []keyType{
 	{name: "hmac", spec: kms.HMAC512, size: 64},
 }
 
-// typeOf also has a name for the specs that Vault lacks, since other doors make keys of them.
-func typeOf(spec kms.KeySpec) keyType {
+// typeOf also has a name for the specs that Vault lacks, since other doors make keys of them. A moved key keeps the type that it
+// had in Vault: a program that manages it would replace it if that changed.
+func typeOf(k *keys.TransitKey) keyType {
+	spec := k.KeySpec
+	if spec == kms.SymmetricDefault && len(k.Materials) > 0 && k.Materials[0].Vault != nil {
+		return keyType{name: k.Materials[0].Vault.Cipher, spec: spec}
+	}
 	if i := slices.IndexFunc(keyTypes, func(t keyType) bool { return t.spec == spec }); i >= 0 {
 		return keyTypes[i]
 	}
@@ -46,12 +52,13 @@ func typeOf(spec kms.KeySpec) keyType {
 }
 
 // key looks up the key in the path.
-func (r *request) key() (*keys.TransitKey, error) {
-	return call[keys.TransitKey](r, kms.OpDescribeKey, &keys.TransitDescribeRequest{KeyID: r.alias()})
+func (r *request) key(options ...func(*gate.Call)) (*keys.TransitKey, error) {
+	return call[keys.TransitKey](r, kms.OpDescribeKey, &keys.TransitDescribeRequest{KeyID: r.alias()}, options...)
 }
 
+// readKey relies on the lease, because some clients read the key with every use of it.
 func readKey(r *request) (*answer, error) {
-	k, err := r.key()
+	k, err := r.key(leased)
 	if kms.CodeOf(err) == kms.CodeNotFound {
 		return nil, errAbsent
 	}
@@ -71,7 +78,7 @@ func (r *request) changed() *answer {
 }
 
 func (r *request) describe(k *keys.TransitKey) (*answer, error) {
-	t, versions, encrypts := typeOf(k.KeySpec), object{}, k.KeyUsage == kms.EncryptDecrypt
+	t, versions, encrypts := typeOf(k), object{}, k.KeyUsage == kms.EncryptDecrypt
 	a := &answer{data: object{
 		"name": r.vars["key"], "type": t.name, "keys": versions, "latest_version": 0, "min_available_version": 0,
 		"min_decryption_version": max(1, k.MinDecryptionVersion), "min_encryption_version": k.MinEncryptionVersion,
@@ -122,28 +129,13 @@ func (r *request) publicKey(k *keys.TransitKey) (string, error) {
 // listKeys takes OpenBao's after and limit, too.
 func listKeys(r *request) (*answer, error) {
 	query := r.http.URL.Query()
-	after, limit := query.Get("after"), r.parseNumber("limit", query.Get("limit"), 0)
-	var names []string
-	for marker := ""; ; {
-		page, err := call[kms.ListAliasesAnswer](r, kms.OpListAliases, &kms.ListAliasesRequest{Limit: 100, Marker: marker})
-		if err != nil {
-			return nil, err
-		}
-		for _, a := range page.Aliases {
-			if name := kms.TransitName(a.AliasName); name > after && !strings.HasPrefix(a.AliasName, kms.ManagedAliasPrefix) {
-				names = append(names, name)
-			}
-		}
-		if limit > 0 && len(names) >= limit {
-			names = names[:limit]
-			break
-		}
-		if marker = page.NextMarker; marker == "" {
-			break
-		}
+	q := &keys.TransitListRequest{After: query.Get("after"), Limit: r.parseNumber("limit", query.Get("limit"), 0)}
+	a, err := call[keys.TransitNames](r, kms.OpListAliases, q)
+	if err != nil {
+		return nil, err
 	}
-	if names == nil {
+	if a.Names == nil {
 		return nil, errAbsent
 	}
-	return &answer{data: object{"keys": names}}, nil
+	return &answer{data: object{"keys": a.Names}}, nil
 }

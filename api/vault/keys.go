@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/keys"
 )
 
@@ -123,7 +125,18 @@ func (f *fields) keySpec() kms.KeySpec {
 }
 
 func createKey(r *request) (*answer, error) {
-	spec, derived, s := r.keySpec(), r.flag("derived"), r.settings()
+	derived, s := r.flag("derived"), r.settings()
+	switch name := r.text("type"); name {
+	case kms.VaultAES128, kms.VaultChaCha, kms.VaultXChaCha: // only a moved key can have these
+		k, err := r.key()
+		if err == nil && typeOf(k).name == name {
+			return r.existing(k, k.KeySpec, derived, s)
+		}
+		if err != nil && kms.CodeOf(err) != kms.CodeNotFound {
+			return nil, err
+		}
+	}
+	spec := r.keySpec()
 	r.forbid("all keys are kept in the cluster", "managed_key_name", "managed_key_id")
 	switch {
 	case spec != kms.SymmetricDefault && derived:
@@ -135,7 +148,11 @@ func createKey(r *request) (*answer, error) {
 	}
 	made, err := call[kms.KeyAnswer](r, kms.OpCreateKey, newKey(r.alias(), spec, derived))
 	if kms.CodeOf(err) == kms.CodeAlreadyExists {
-		return r.existing(spec, derived, s)
+		k, err := r.key()
+		if err != nil {
+			return nil, err
+		}
+		return r.existing(k, spec, derived, s)
 	}
 	if err == nil {
 		err = r.apply(&keys.TransitKey{KeyMetadata: made.Key}, s, "the key was created")
@@ -148,14 +165,10 @@ func createKey(r *request) (*answer, error) {
 
 // existing answers the creation of a key that is there. Programs do that at every start, so it succeeds, unless they would then rely on
 // something that the key does not have.
-func (r *request) existing(spec kms.KeySpec, derived bool, s settings) (*answer, error) {
-	k, err := r.key()
-	if err != nil {
-		return nil, err
-	}
+func (r *request) existing(k *keys.TransitKey, spec kms.KeySpec, derived bool, s settings) (*answer, error) {
 	if r.has("type") && k.KeySpec != spec || derived && !k.Derived || differs(s.rotationDays, 0) && k.RotationDays == 0 {
-		return nil, kms.Errorf(kms.CodeAlreadyExists, "the key exists with type=%s, derived=%t and auto_rotate_period=%dd, and was not changed",
-			typeOf(k.KeySpec).name, k.Derived, k.RotationDays)
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "the key exists with type=%s, derived=%t and auto_rotate_period=%dd; only the period can be changed, in its config",
+			typeOf(k).name, k.Derived, k.RotationDays)
 	}
 	a, err := r.describe(k)
 	if err == nil {
@@ -176,28 +189,16 @@ func configureKey(r *request) (*answer, error) {
 	return r.changed(), nil
 }
 
+// rotateKey waits for the members: a rewrap usually follows, and a node that is behind would rewrap to the old version.
 func rotateKey(r *request) (*answer, error) {
-	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: r.alias()}); err != nil {
+	everywhere := func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 2*time.Second }
+	if _, err := call[kms.KeyAnswer](r, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: r.alias()}, everywhere); err != nil {
 		return nil, keyError(err)
 	}
 	return r.changed(), nil
 }
 
-// deleteKey schedules the key's deletion and frees its name. If the second step fails, sending the request again finishes it.
 func deleteKey(r *request) (*answer, error) {
-	k, err := r.key()
-	if err != nil {
-		return nil, keyError(err)
-	}
-	if !k.DeletionAllowed {
-		r.refuse("deletion is not allowed for this key: its config does not have deletion_allowed")
-	}
-	if k.KeyState != kms.StatePendingDeletion && k.KeyState != kms.StatePendingReplicaDeletion || !k.DeletionAllowed {
-		// By its id, since the alias may name another key by now.
-		if _, err := call[kms.KeyAnswer](r, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: k.KeyID}); err != nil {
-			return nil, err
-		}
-	}
-	_, err = call[kms.Empty](r, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: r.alias()})
-	return nil, partly(err, "the key's deletion was scheduled")
+	_, err := call[kms.KeyAnswer](r, kms.OpScheduleKeyDeletion, &keys.TransitDeleteRequest{KeyID: r.alias()})
+	return nil, keyError(err)
 }

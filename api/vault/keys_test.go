@@ -1,6 +1,12 @@
 package vault
 
 import (
+	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -21,7 +27,8 @@ func TestLifeOfAKey(t *testing.T) {
 	c.send("DELETE", "transit/keys/k", "").is(400, "deletion is not allowed")
 	c.transit("keys/k/config", `"deletion_allowed":true,"auto_rotate_period":0,"min_decryption_version":1,"min_encryption_version":0`).
 		is(200, `"deletion_allowed":true`, `"auto_rotate_period":0`)
-	c.as(c.user("half", "", "DescribeKey", "ScheduleKeyDeletion")).send("DELETE", "transit/keys/k", "").is(403, "deletion was scheduled")
+	c.as(c.user("half", "", "DescribeKey", "ScheduleKeyDeletion")).send("DELETE", "transit/keys/k", "").is(403, "kms:DeleteAlias")
+	c.get("transit/keys/k").is(200, `"key_state":"Enabled"`)
 	c.send("DELETE", "transit/keys/k", "").is(204)
 	c.get("transit/keys/k").is(404)
 
@@ -37,12 +44,12 @@ func TestListKeys(t *testing.T) {
 	c.direct(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/aws/s3"})
 	c.send("LIST", "transit/keys", "").is(404)
 	var names []string
-	for i := range 101 {
-		names = append(names, fmt.Sprintf("k.%03d", i))
+	for i := range 1001 {
+		names = append(names, fmt.Sprintf("k.%04d", i))
 		c.transit("keys/"+names[i], "").is(200)
 	}
 	c.get("transit/keys/?list=true").is(200, `["`+strings.Join(names, `","`)+`"]`)
-	c.send("LIST", "transit/keys?after=k.004&limit=2", "").is(200, `["k.005","k.006"]`)
+	c.send("LIST", "transit/keys?after=k.0004&limit=2", "").is(200, `["k.0005","k.0006"]`)
 }
 
 func TestMinimumVersionsBindEveryDoor(t *testing.T) {
@@ -80,10 +87,12 @@ func TestARotationThatWasMadeInvitesNoRetry(t *testing.T) {
 	c.transit("keys/k", "").is(200)
 	c.node.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error { return kms.Errorf(kms.CodeOutcomeUnknown, "Lost.") }})
 	c.transit("keys/k/rotate", "").is(501, "may or may not")
-	c.node.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
+	c.node.Break(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "No leader.") }})
 	c.transit("keys/k/rotate", "").is(200, "the change was made")
 	c.node.Break(servicetest.Faults{})
 	c.get("transit/keys/k").is(200, `"latest_version":3`)
+	c.node.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("the disk is full") }})
+	c.transit("keys/k/rotate", "").is(501, "the change was made")
 }
 
 func TestANewReplicaDoesNotBringOldVersionsBack(t *testing.T) {
@@ -97,4 +106,52 @@ func TestANewReplicaDoesNotBringOldVersionsBack(t *testing.T) {
 		t.Errorf("the replica is %+v", a)
 	}
 	c.with("Lockstep-Region", "eu-west-1").get("transit/keys/k").is(404) // aliases are regional
+}
+
+func TestARotationWaitsForTheMembersAndIsReadWithoutALeader(t *testing.T) {
+	c, waited := newCaller(t), false
+	c.transit("keys/k", "").is(200)
+	c.node.Break(servicetest.Faults{
+		AwaitAll: func(context.Context, uint64) ([]string, error) { waited = true; return []string{"far"}, nil },
+		Confirm:  func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
+	c.transit("keys/k/rotate", "").is(200)
+	c.get("transit/keys/k").is(200, `"latest_version":2`)
+	if !waited {
+		t.Error("the members were not awaited")
+	}
+}
+
+func TestMovedKeys(t *testing.T) {
+	c := newCaller(t)
+	c.cluster.TakeLevel()
+	move := func(alias string, spec kms.KeySpec, cipher string) {
+		q := newKey(alias, spec, false)
+		q.Origin = kms.OriginExternal
+		id := c.direct(kms.OpCreateKey, q).(*kms.KeyAnswer).Key.KeyID
+		p := c.direct(kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: id,
+			WrappingAlgorithm: kms.WrapRSAESOAEPSHA256, WrappingKeySpec: kms.RSA2048}).(*kms.GetParametersForImportAnswer)
+		public, err := x509.ParsePKIXPublicKey(p.PublicKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), payload(t, "::AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.direct(kms.OpImportKeyMaterial, &kms.ImportKeyMaterialRequest{KeyID: id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped,
+			ExpirationModel: kms.MaterialDoesNotExpire, Vault: &kms.VaultImport{Version: 2, Cipher: cipher}})
+	}
+	move("alias/aes", kms.SymmetricDefault, kms.VaultAES256)
+	const old = `"ciphertext":"vault:v2:AAECAwQFBgcICQoLL2e6d6onl/81O4oEbSgjbc2dBXu7"`
+	c.transit("keys/aes/rotate", "").is(200)
+	text := c.transit("rewrap/aes", old).text("data.ciphertext")
+	c.transit("keys/aes/config", `"min_decryption_version":3`).is(200)
+	c.transit("decrypt/aes", `"batch_input":[{`+old+`},{"ciphertext":%q}]`, text).is(400, "too old", hello)
+
+	move("alias/chacha", kms.SymmetricDefault, kms.VaultChaCha)
+	c.transit("keys/chacha", `"type":"chacha20-poly1305"`).is(200, "already existed", `"type":"chacha20-poly1305"`)
+	c.transit("keys/aes", `"type":"chacha20-poly1305"`).is(400)
+
+	move("alias/mac", kms.HMAC256, "")
+	c.transit("verify/mac", `"input":"","hmac":"vault:v1:AA=="`).is(400, "mac-v1")
 }

@@ -124,7 +124,9 @@ func TestBatches(t *testing.T) {
 		c.transit("encrypt/k", `"batch_input":%s`, input).is(400, "1 to 1000 objects")
 	}
 	c.transit("encrypt/k", `"batch_input":[{"context":"AA=="},{"context":""}]`).is(400, "or in none")
-	c.transit("encrypt/k", mixed+`,"reference":%q`, strings.Repeat("a", maxShared)).is(400, "reference is longer")
+	c.transit("encrypt/k", mixed+`,"type":%q`, strings.Repeat("a", maxShared)).is(400, "type is longer")
+	c.direct(kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/k"})
+	c.transit("decrypt/k", "%s", both).is(400, `{"errors":[`, "disabled")
 }
 
 func TestPoliciesDecideAsAtEveryDoor(t *testing.T) {

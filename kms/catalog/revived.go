@@ -60,6 +60,8 @@ func revives(was, is any) (what, name, how string) {
 		switch {
 		case now != nil && was.State == kms.StateEnabled && now.State != kms.StateEnabled:
 			how = "is enabled again"
+		case now != nil && (was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption):
+			how = "has older versions enabled again"
 		case now != nil && was.DefaultPolicy && !now.DefaultPolicy:
 			how = "has the default policy again"
 		}

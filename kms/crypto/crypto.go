@@ -132,7 +132,7 @@ func openedMaterial(r *gate.Request, k *catalog.Key, version uint32) (*material.
 		return nil, invalidCiphertext()
 	}
 	if int(version) < k.MinDecryption {
-		return nil, kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): the key's min_decryption_version is %d.", k.MinDecryption)
+		return nil, kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): the key's min_decryption_version is %d.", k.MinDecryption).WithCause(ErrTooOld)
 	}
 	return r.View.Material(k, version)
 }

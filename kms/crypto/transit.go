@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -40,6 +41,9 @@ type (
 		Plaintext kms.Sensitive
 	}
 )
+
+// ErrTooOld is the cause of CodeKeyDisabled when only the version is disabled.
+var ErrTooOld = errors.New("the version is below the minimum")
 
 // Text returns Vault's form, vault:vN:BASE64.
 func (v Versioned) Text(e *base64.Encoding) string {
@@ -121,9 +125,13 @@ func transitKey(r *gate.Request, q *TransitRequest) (*catalog.Key, error) {
 }
 
 // chosenVersion returns the version that a request names, or the latest. Material that awaits its rotation cannot be named.
-func chosenVersion(k *catalog.Key, version int) (uint32, error) {
+func chosenVersion(r *gate.Request, k *catalog.Key, version int) (uint32, error) {
 	latest := int(k.Current().Version)
 	version = cmp.Or(version, latest)
+	if k.Moved() && k.Spec != kms.SymmetricDefault && version < latest {
+		return 0, kms.Errorf(kms.CodeValidation, "This key is version %d of the key in Vault. If version %d was moved, it is the key %s-v%[2]d.",
+			latest, version, kms.TransitName(r.Key.Alias))
+	}
 	if _, ok := k.MaterialVersion(uint32(version)); !ok || version > latest {
 		return 0, kms.Errorf(kms.CodeValidation, "The key has no version %d; its latest version is %d.", version, latest)
 	}
@@ -131,7 +139,7 @@ func chosenVersion(k *catalog.Key, version int) (uint32, error) {
 }
 
 func transitSeal(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext []byte) (*TransitAnswer, error) {
-	version, err := chosenVersion(k, q.KeyVersion)
+	version, err := chosenVersion(r, k, q.KeyVersion)
 	if err != nil {
 		return nil, err
 	}
@@ -156,6 +164,11 @@ func transitSeal(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext [
 func transitOpen(r *gate.Request, k *catalog.Key, q *TransitRequest, action string) ([]byte, error) {
 	if q.Ciphertext.Version > int(k.Current().Version) {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid ciphertext: version is too new")
+	}
+	if k.Spec != kms.SymmetricDefault {
+		if _, err := chosenVersion(r, k, q.Ciphertext.Version); err != nil {
+			return nil, err
+		}
 	}
 	s := source{ciphertext: q.Ciphertext.Bytes, key: q.KeyID, a: transitAlgorithm(k), context: q.EncryptionContext, action: action}
 	if h, err := material.ParseHeader(s.ciphertext); s.a == kms.AlgorithmSymmetricDefault && (err != nil || h.KeyID != k.Raw) {

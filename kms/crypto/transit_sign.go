@@ -103,7 +103,7 @@ func transitSigner(r *gate.Request, q *TransitSignRequest) (*catalog.Key, *mater
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	version, err := chosenVersion(k, q.KeyVersion)
+	version, err := chosenVersion(r, k, q.KeyVersion)
 	if err != nil {
 		return nil, nil, nil, err
 	}

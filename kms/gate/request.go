@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"time"
 
@@ -372,12 +373,15 @@ func (r *Request) stillValid() error {
 	return err
 }
 
+// ErrApplied is a cause of CodeAuditBlocked when the change was made nevertheless.
+var ErrApplied = errors.New("the change was made")
+
 func (r *Request) auditBlocked(err error) error {
 	if !r.applied {
 		return kms.AsError(err)
 	}
 	return kms.Errorf(kms.CodeAuditBlocked, "The change was made, but its audit record could not be written; the answer is withheld. Once records can be written again, a request with the same idempotency key gets it.").
-		RetryIn(kms.AsError(err).RetryAfter).WithCause(err)
+		RetryIn(kms.AsError(err).RetryAfter).WithCause(fmt.Errorf("%w: %w", ErrApplied, err))
 }
 
 // await waits after a change until the members know it, for as long as the call says. By default it waits only if the change takes

@@ -2,7 +2,12 @@ package keys
 
 import (
 	"cmp"
+	"strconv"
+	"strings"
 
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/level"
@@ -11,6 +16,8 @@ import (
 // Messages of Vault's door, which sees the versions of a key:
 //
 //	OpDescribeKey              *TransitDescribeRequest -> *TransitKey
+//	OpListAliases              *TransitListRequest     -> *TransitNames
+//	OpScheduleKeyDeletion      *TransitDeleteRequest   -> *kms.KeyAnswer
 //	OpDisableKey, OpEnableKey  *MinVersionsRequest     -> *kms.KeyAnswer
 type (
 	// TransitDescribeRequest asks for a TransitKey.
@@ -26,6 +33,20 @@ type (
 		Derived, DeletionAllowed bool
 	}
 
+	// TransitListRequest asks for the names of transit keys that sort after one. Limit 0 asks for all.
+	TransitListRequest struct {
+		After string
+		Limit int
+	}
+
+	// TransitNames are in ascending order.
+	TransitNames struct{ Names []string }
+
+	// TransitDeleteRequest schedules the deletion of a key and deletes the alias that KeyID is, in one change.
+	TransitDeleteRequest struct {
+		KeyID string `is:"required,Key"`
+	}
+
 	// MinVersionsRequest sets the oldest versions that decrypt and encrypt; nil leaves one as it is. Raising a minimum disables
 	// versions and lowering it enables them, which needs the same right as for the whole key.
 	MinVersionsRequest struct {
@@ -37,6 +58,8 @@ type (
 
 func transitUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpDescribeKey].Or(gate.Reading(gate.Unchecked, describeTransit))
+	all[kms.OpListAliases].Or(gate.Reading(gate.Unchecked, listTransit))
+	all[kms.OpScheduleKeyDeletion].Or(gate.Changing(gate.Unchecked, deleteTransit, replayDeletion, gate.Knows(ofTransitDeletion), gate.Tells(deletionElements)))
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
 		all[op].Or(gate.Changing(noteMinVersions, setMinVersions, replayKey, gate.Knows(trailingDays)))
 	}
@@ -94,4 +117,59 @@ func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error
 		return nil, err
 	}
 	return finish(r, c, &changed)
+}
+
+func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	const page = 1000
+	answer := new(TransitNames)
+	for after := kms.TransitAlias(q.After); ; {
+		aliases := r.View.Aliases(r.Scope, after, page)
+		for _, a := range aliases {
+			if after = a.Name; strings.HasPrefix(a.Name, kms.ManagedAliasPrefix) {
+				continue
+			}
+			if answer.Names = append(answer.Names, kms.TransitName(a.Name)); len(answer.Names) == q.Limit {
+				return answer, nil
+			}
+		}
+		if len(aliases) < page {
+			return answer, nil
+		}
+	}
+}
+
+func ofTransitDeletion(f *gate.Facts, name string) (policy.Values, bool) {
+	if name == "kms:schedulekeydeletionpendingwindowindays" {
+		return gate.One(strconv.Itoa(defaultWindow))
+	}
+	return trailingDays(f, name)
+}
+
+func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, error) {
+	c, err := scheduleDeletion(r, &kms.ScheduleKeyDeletionRequest{}) // guards the key and its alias
+	if err != nil {
+		return nil, err
+	}
+	k, _, err := r.LookUp(r.Scope, r.Key)
+	if err != nil {
+		return nil, err
+	}
+	if k.Tags[kms.TagDeletionAllowed] != "true" {
+		return nil, kms.Errorf(kms.CodeInvalidState, "deletion is not allowed for this key: its config does not have deletion_allowed")
+	}
+	alias, err := r.View.Alias(r.Scope, r.Key.Alias)
+	if err != nil {
+		return nil, err
+	}
+	q := &auth.Query{Action: kms.OpDeleteAlias.Action, Resource: aliasResource(r, alias.Name), ResourceAccount: r.Scope.Account}
+	if err := r.Allow(q, gate.Facts{Alias: alias.Name}); err != nil {
+		return nil, err
+	}
+	if err := r.AllowKey(k, q.Action, alias.Name, nil); err != nil {
+		return nil, err
+	}
+	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindAlias, ID: alias.Record}, &alias.Alias)
 }
