@@ -1,0 +1,65 @@
+package integration
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/offline"
+)
+
+// TestLogIsCutByBytes gives a node a few large entries. It takes snapshots and cuts its log, and then goes back to release 1 with
+// files that this release has made.
+func TestLogIsCutByBytes(t *testing.T) {
+	t.Parallel()
+	release1 := cluster.Release(t, cluster.Release1)
+	c := cluster.Start(t, cluster.Options{Processes: true, Binary: release1})
+	first := createKey(t, c.Client(), "first")
+	n := c.Followers()[0]
+	usual, small := n.Config, n.Config
+	small.Raft.SnapshotBytes, small.Raft.TrailingBytes = 1<<20, 4<<20
+	n.Binary = cluster.Binary(t)
+	n.Configure(small)
+	reseed(t, c, n, first)
+
+	var writers errgroup.Group
+	writers.SetLimit(16)
+	root := c.Client()
+	for range 1000 {
+		writers.Go(func() error {
+			_, err := root.CreateKey(background(t), &kms.CreateKeyRequest{Description: strings.Repeat("x", 8000)})
+			return err
+		})
+	}
+	check(t, writers.Wait())
+	last := createKey(t, n.Client(), "last")
+	c.Eventually(time.Minute, "two snapshots, of more than is kept of the log", func(context.Context) error {
+		files := snapshots(t, n)
+		if len(files) < 2 {
+			return notYet("%v", files)
+		}
+		if info, err := os.Stat(files[len(files)-1]); err != nil || info.Size() < 6<<20 {
+			return notYet("%v, %v", files, err)
+		}
+		return nil
+	})
+	n.Stop()
+	if r, err := offline.Fsck(n.DataDir()); err != nil || len(r.Problems) > 0 || r.First == 1 {
+		t.Fatalf("the log is not cut, or not sound: %+v, %v", r, err)
+	}
+
+	n.Binary = release1
+	n.Configure(usual)
+	n.Start()
+	n.Unseal()
+	n.WaitServing()
+	for _, key := range []string{first, last, createKey(t, n.Client(), "after")} {
+		check(t, roundTrip(background(t), key, n.Client(), c.Leader().Client()))
+	}
+}
