@@ -1,7 +1,9 @@
 package consensus
 
 import (
+	"bytes"
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,9 +21,13 @@ const recordSize = 10_000
 // put writes a record of recordSize and returns the index.
 func (a *alone) put(id int) uint64 {
 	a.t.Helper()
-	txn := fsm.Txn{Event: "test", Based: time.Now().UnixMilli(), Writes: []fsm.Write{
-		{Kind: fsm.KindKey, ID: fsm.ID(fmt.Sprint(id)), Revision: a.LastIndex() + 1, Term: 1, Body: make([]byte, recordSize)},
-	}}
+	return a.commit(fsm.Write{Kind: fsm.KindKey, ID: fsm.ID(fmt.Sprint(id)), Term: 1, Body: make([]byte, recordSize)})
+}
+
+func (a *alone) commit(w fsm.Write) uint64 {
+	a.t.Helper()
+	w.Revision = a.LastIndex() + 1
+	txn := fsm.Txn{Event: "test", Based: time.Now().UnixMilli(), Writes: []fsm.Write{w}}
 	rand.Read(txn.ID[:])
 	data, err := fsm.EncodeBatch(txn.Based, []fsm.Txn{txn})
 	if err != nil {
@@ -62,7 +68,11 @@ func (a *alone) savesAfter(records int) {
 			a.t.Fatalf("a snapshot is due after %d records, want %d", i, records)
 		}
 	}
-	index := a.put(0)
+	a.savesAt(a.put(0))
+}
+
+func (a *alone) savesAt(index uint64) {
+	a.t.Helper()
 	a.until("it takes a snapshot", func() bool { return a.newest().Index == index && !a.backlog.due() })
 }
 
@@ -90,6 +100,19 @@ func TestLargeStateIsSavedLessOften(t *testing.T) {
 	a = startAlone(t, dir, snapshotEvery(1))
 	a.savesAfter(5)
 	a.savesAfter(5)
+}
+
+func TestSnapshotFollowsARestore(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir(), snapshotEvery(1))
+	a.savesAfter(1)
+	var backup bytes.Buffer
+	if err := a.fsm.View().WriteSnapshot(&backup); err != nil {
+		t.Fatal(err)
+	}
+	to := fsm.Switch{Epoch: 2, Parts: 1, Hash: sha256.Sum256(backup.Bytes())}
+	a.savesAt(a.commit(fsm.Write{Kind: fsm.KindStaged, ID: to.Stage.PartID(0), Body: backup.Bytes()}))
+	a.savesAt(a.commit(fsm.Write{Kind: fsm.KindRestore, ID: fsm.SwitchID, Body: to.Encode()}))
 }
 
 func TestRefusedSnapshotIsTriedAgain(t *testing.T) {
