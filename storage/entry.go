@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// bbolt keeps no checksum of values, so an entry is stored with one at the end of its Extensions,
+// raft-boltdb keeps no checksum, so an entry is stored with one at the end of its Extensions,
 // which costs no copy of the data:
 //
 //	extensions | CRC-32C, 4 bytes, big endian

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 )
 
@@ -137,9 +138,9 @@ func (r *Report) checkLog(path string, found []span, o FsckOptions) error {
 	for i := 1; i < len(found); i++ {
 		r.Gaps = append(r.Gaps, Gap{From: found[i-1].to + 1, To: found[i].from - 1})
 	}
-	var bolt *boltStore
+	var bolt *raftboltdb.BoltStore
 	if err := guarded(func() (err error) {
-		bolt, err = openBoltStore(path, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second}})
 		return err
 	}); err != nil {
 		return err

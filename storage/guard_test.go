@@ -101,7 +101,7 @@ func TestDamagedPagesAreAnError(t *testing.T) {
 	path := filepath.Join(dir, logFile)
 	sound, err := os.ReadFile(path)
 	must(t, err)
-	page := pageSize
+	page := os.Getpagesize()
 	refused := 0
 	for at := 0; at < min(len(sound), 60*page); at += page {
 		for _, fill := range []byte{0, 0xff} {

@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/platform"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 )
 
@@ -31,8 +32,7 @@ const (
 // Store is what lies under the guards of a LogStore; tests wrap it to inject faults.
 type Store interface {
 	raft.LogStore
-	Set(key, value []byte) error
-	Get(key []byte) ([]byte, error)
+	raft.StableStore
 }
 
 // LogOptions configures OpenLog. The zero value is what a node runs with, callbacks aside.
@@ -87,16 +87,16 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("raft log entry %d is corrupt: %s", e.Index, e.Detail)
 }
 
-// LogStore is the Raft log and stable store of one node: a bolt file behind the guards that
+// LogStore is the Raft log and stable store of one node: raft-boltdb behind the guards that
 // the package documentation lists. It implements raft.LogStore and raft.StableStore, and is not a
 // raft.MonotonicLogStore: a gap between an installed snapshot and older entries is allowed.
 type LogStore struct {
 	path    string     // of the bolt file
 	options LogOptions // with defaults filled in
 
-	swapping sync.RWMutex // held for each read, and while a smaller file takes the place of the file, which is a write too
-	store    Store        // changes under swapping: the bolt store, or Options.Wrap of it
-	bolt     *boltStore   // changes under swapping
+	swapping sync.RWMutex          // held for each read, and while a smaller file takes the place of the file, which is a write too
+	store    Store                 // changes under swapping: the bolt store, or Options.Wrap of it
+	bolt     *raftboltdb.BoltStore // changes under swapping
 
 	armed    atomic.Bool
 	released chan struct{} // closed by Release
@@ -136,6 +136,9 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		return fmt.Errorf("raft log %s: %w", path, err)
 	}
 	found, err := scan(path)
+	if err == nil && len(found) > 0 {
+		err = verifyEntries(path)
+	}
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -150,10 +153,6 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		store: store, bolt: bolt, path: path, options: o, idle: math.MaxInt,
 		writing: make(turn, 1), released: make(chan struct{}), wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
-	if err := l.verify(); err != nil {
-		bolt.Close()
-		return nil, failed(err)
-	}
 	if n := len(found); n > 0 {
 		l.tail = found[n-1]
 	}
@@ -163,16 +162,14 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 }
 
 // openStore opens or creates a bolt file.
-func openStore(path string, o LogOptions) (store Store, bolt *boltStore, err error) {
+func openStore(path string, o LogOptions) (store Store, bolt *raftboltdb.BoltStore, err error) {
 	err = guarded(func() (err error) {
-		bolt, err = openBoltStore(path, &bbolt.Options{
-			NoSync:         o.noSync,
-			PageSize:       pageSize,
+		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, NoSync: o.noSync, BoltOptions: &bbolt.Options{
 			NoGrowSync:     o.noSync,
 			Timeout:        time.Second,
 			NoFreelistSync: true,
 			FreelistType:   bbolt.FreelistMapType,
-		})
+		}})
 		return err
 	})
 	if err != nil {
@@ -246,15 +243,6 @@ func (l *LogStore) reading(f func(Store) error) error {
 	l.swapping.RLock()
 	defer l.swapping.RUnlock()
 	return guarded(func() error { return f(l.store) })
-}
-
-// verify reads every entry. The error is a *CorruptError.
-func (l *LogStore) verify() error {
-	err := guarded(l.bolt.verify)
-	if err != nil && !errors.As(err, new(*CorruptError)) {
-		return damaged("%w", err)
-	}
-	return err
 }
 
 // read reads and verifies one entry: raft.ErrLogNotFound, a *CorruptError, or nil.
@@ -386,15 +374,6 @@ func (l *LogStore) DeleteRange(from, to uint64) error {
 	return err
 }
 
-// Beyond returns the newest entry that does not fit when so many bytes of entries are kept before the one at index; 0: all fit.
-func (l *LogStore) Beyond(index uint64, keep int64) (found uint64, err error) {
-	err = l.reading(func(Store) (err error) {
-		found, err = l.bolt.beyond(index, keep)
-		return err
-	})
-	return found, l.readFailed(err)
-}
-
 func (l *LogStore) deleteChunk(from, to uint64, suffix bool) error {
 	l.mu.Lock()
 	l.tail.deleted(from, to)
@@ -416,7 +395,7 @@ func (l *LogStore) Get(key []byte) (value []byte, err error) {
 		value, err = s.Get(key)
 		return err
 	})
-	if errors.Is(err, errNoValue) {
+	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, err
 	}
 	if err == nil {

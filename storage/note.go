@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/lockstep-kms/lockstep/platform"
+
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
 // Note stores a value beside Raft's own, under a key that Raft does not use. Unlike Set it always returns.
@@ -18,7 +20,7 @@ func (l *LogStore) Note(key string, value []byte) error {
 // Noted returns what Note stored last under key; nil when it never did.
 func (l *LogStore) Noted(key string) ([]byte, error) {
 	value, err := l.Get([]byte(key))
-	if errors.Is(err, errNoValue) {
+	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return nil, nil
 	}
 	return value, err

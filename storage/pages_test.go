@@ -22,13 +22,9 @@ func treeFile(t testing.TB, entriesTo uint64, freelist bool) (dir string, raw []
 	l := openLog(t, d.RaftDir(), LogOptions{noSync: true})
 	must(t, l.SetUint64([]byte("CurrentTerm"), 42))
 	must(t, l.Set([]byte("LastVoteCand"), []byte("n1")))
-	logs := entries(1, entriesTo)
-	for _, log := range logs[min(300, len(logs)):] { // two to a page, for more leaves than one branch holds
-		log.Data = bytes.Repeat([]byte{byte(log.Index)}, pageSize/3)
-	}
-	must(t, l.StoreLogs(logs))
+	must(t, l.StoreLogs(entries(1, entriesTo)))
 	large := entry(entriesTo + 1)
-	large.Data = bytes.Repeat([]byte("large"), 3*pageSize/4)
+	large.Data = bytes.Repeat([]byte("large"), 3000)
 	must(t, l.StoreLog(large))
 	must(t, l.StoreLogs(entries(entriesTo+2, entriesTo+300)))
 	must(t, l.DeleteRange(1, 200))
@@ -65,14 +61,14 @@ func contents(t testing.TB, l *LogStore) (all []any) {
 // Fsck, or the log has all that it had.
 func TestFlippedBitsOfEveryPage(t *testing.T) {
 	for _, freelist := range []bool{false, true} {
-		dir, sound := treeFile(t, uint64(300+pageSize/11), freelist)
+		dir, sound := treeFile(t, 4000, freelist)
 		path := filepath.Join(dir, raftDir, logFile)
 		l := openLog(t, filepath.Dir(path), LogOptions{noSync: true})
 		want := contents(t, l)
 		must(t, l.Close())
 		must(t, os.WriteFile(path, sound, 0o600))
 
-		size := pageSize
+		size := os.Getpagesize()
 		kinds, opened := map[string]int{}, map[string]int{}
 		for at := 0; at < len(sound); at += size {
 			kind := map[uint16]string{branchPage: "branch", leafPage: "leaf", 4: "meta", freelistPage: "freelist"}[native.Uint16(sound[at+8:])]
@@ -84,7 +80,7 @@ func TestFlippedBitsOfEveryPage(t *testing.T) {
 			}
 			for bit, step := 0, 1; bit < 8*size; bit += step {
 				if bit == 8*64 { // the head and the first elements whole, then some
-					step = size/2 - 9
+					step = 2039
 				}
 				b := sound
 				b[at+bit/8] ^= 1 << (bit % 8)
@@ -144,7 +140,7 @@ func TestNewestTransactionIsNotForgotten(t *testing.T) {
 		for page := range uint64(2) {
 			for bit := range 8 * metaSize {
 				b := bytes.Clone(sound)
-				b[int(page)*pageSize+pageHead+bit/8] ^= 1 << (bit % 8)
+				b[int(page)*os.Getpagesize()+pageHead+bit/8] ^= 1 << (bit % 8)
 				got, err := newestMeta(bytes.NewReader(b))
 				if newest := page == m.txid%2; newest != (err != nil) || err == nil && got.txid != m.txid {
 					t.Fatalf("bit %d of meta page %d, the last transaction is %d: %d, %v", bit, page, m.txid, got.txid, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/platform"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
 // bbolt gives no page back to the file system. So a log that was large once, as after an import of many keys, keeps its file for ever.
@@ -82,7 +83,7 @@ type logCopy struct {
 	log  *LogStore
 	path string
 	to   Store
-	bolt *boltStore
+	bolt *raftboltdb.BoltStore
 	next uint64 // the first entry that the copy does not have as the log has it
 	last uint64 // the last entry in the copy; 0: it is empty
 }

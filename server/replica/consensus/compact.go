@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"errors"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -94,9 +95,17 @@ func (n *Node) trim(kept []*raft.SnapshotMeta) error {
 	if n.cfg.TrailingBytes <= 0 {
 		return nil
 	}
-	last, err := n.store.Beyond(kept[0].Index, n.cfg.TrailingBytes)
-	if err != nil || last == 0 {
-		return err
+	last := kept[0].Index
+	for room := n.cfg.TrailingBytes; room >= 0; {
+		last--
+		var entry raft.Log
+		switch err := n.store.Peek(last, &entry); {
+		case errors.Is(err, raft.ErrLogNotFound), n.ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		}
+		room -= int64(len(entry.Data))
 	}
 	return n.entries.DeleteRange(0, min(last, kept[len(kept)-1].Index-1))
 }

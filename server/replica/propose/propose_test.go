@@ -218,6 +218,8 @@ func TestSmallBatchWaitsBehindLargerOnes(t *testing.T) {
 		come(1, 10) // as many as are under way
 		come(1)
 		<-time.After(rpc.RetryGap)
-		come(0, 1) // the leader is slow
+		if synctest.Wait(); len(sent) != 1 {
+			t.Error("the leader is slow and nobody else comes, and the batch still waits")
+		}
 	})
 }
