@@ -61,7 +61,9 @@ var imports = map[string][]string{
 	"backup":          {"fsm", "seal"},
 	"backup/place":    {"platform", "awsenv"},
 
-	"kms/catalog": {"text", "kms", "kms/material", "seal", "fsm", "secret", "auth", "auth/policy", "auth/sigv4", "level"},
+	"kms/catalog/names": {"kms", "seal", "fsm"},
+
+	"kms/catalog": {"kms/catalog/names", "text", "kms", "kms/material", "seal", "fsm", "secret", "auth", "auth/policy", "auth/sigv4", "level"},
 	"kms/gate":    {"kms", "kms/check", "kms/catalog", "kms/material", "auth", "auth/policy", "auth/oidc", "auth/limit", "audit", "audit/index", "seal", "seal/provider", "fsm", "secret", "trace"},
 	// the subjects of operations
 	"kms/keys":       {"kms", "kms/gate", "kms/check", "kms/catalog", "kms/material", "level", "auth", "auth/policy", "audit", "seal", "fsm", "secret"},

@@ -417,7 +417,7 @@ func (b *builder) publish(state *fsm.View) *View {
 // longer than what somebody set.
 func (b *builder) bound() time.Duration {
 	s, ok := b.settings.Get(kms.SettingRevocationBound)
-	if !ok && !b.isUnreadable(func() fsm.Ref { return IDs{b.session.barrier}.Setting(kms.SettingRevocationBound) }) {
+	if !ok && !b.isUnreadable(func() fsm.Ref { return NewIDs(b.session.barrier).Setting(kms.SettingRevocationBound) }) {
 		return kms.DefaultRevocationBound
 	}
 	if !ok {

@@ -97,7 +97,7 @@ func (b *builder) openAll(state *fsm.View, part []found) []found {
 			f.body, f.err = records.open(b.session.barrier, f.ref, f.record)
 		}
 		if k, isKey := f.body.(*kms.Key); isKey && f.err == nil && !f.record.Deleted && !k.DefaultPolicy {
-			f.policy = b.policy(state, IDs{b.session.barrier}.Policy(k.Scope, k.ID))
+			f.policy = b.policy(state, NewIDs(b.session.barrier).Policy(k.Scope, k.ID))
 		}
 	}
 	return part

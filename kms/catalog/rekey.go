@@ -28,7 +28,7 @@ func (s *session) followKeys(state *fsm.View) error {
 		}
 		s.keysOf = revision
 	}
-	ref := IDs{s.barrier}.Rekey()
+	ref := NewIDs(s.barrier).Rekey()
 	_, pending := state.Revision(ref.Kind, ref.ID)
 	if s.rekeying && !pending {
 		s.barrier.Forget()

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"math"
-	"reflect"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -61,9 +60,6 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 	w.Body, w.Term, err = b.Seal(uint8(ref.Kind), string(ref.ID), w.Revision, plain)
 	return w, err
 }
-
-// sameBody reports whether two records have the same content: sealing one anew changes only its revision.
-func sameBody(a, b any) bool { return reflect.DeepEqual(a, b) }
 
 // SealedRecords returns how many live records are sealed, and how many of them under keyring terms which a rekey has replaced.
 func (v *View) SealedRecords() (all, old uint64) {

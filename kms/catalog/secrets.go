@@ -3,7 +3,6 @@ package catalog
 import (
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
@@ -11,27 +10,6 @@ import (
 )
 
 // Of secrets the catalog keeps the names, for listings. Their records are opened when somebody asks.
-
-// Secret names a secret's record.
-func (i IDs) Secret(s kms.Scope, name string) fsm.Ref {
-	return i.ref(fsm.KindSecret, "secret", s.Account, s.Region, name)
-}
-
-// SecretValue names the record of one version of a secret.
-func (i IDs) SecretValue(s kms.Scope, name string, version int) fsm.Ref {
-	return i.ref(fsm.KindSecretValue, "secret value", s.Account, s.Region, name, strconv.Itoa(version))
-}
-
-// SecretsOf is the scope of an account's secrets, those of all regions.
-func (i IDs) SecretsOf(account string) fsm.ScopeID { return i.scope("secrets", account) }
-
-// SecretValuesOf is the scope of the values of all those secrets.
-func (i IDs) SecretValuesOf(account string) fsm.ScopeID { return i.scope("secret values", account) }
-
-// SecretValuesUnder is the scope of the values that are encrypted under a key.
-func (i IDs) SecretValuesUnder(s kms.Scope, keyID string) fsm.ScopeID {
-	return i.scope("secret values under", s.Account, s.Region, keyID)
-}
 
 // secretPlace is where a secret stands among all of the cluster.
 func secretPlace(s kms.Scope, name string) string { return s.Account + " " + s.Region + " " + name }

@@ -40,6 +40,9 @@ var _ auth.Directory = (*View)(nil)
 // Index returns the Raft index of the last command that the view holds.
 func (v *View) Index() uint64 { return v.state.Index() }
 
+// State returns the sealed records that the view was opened from.
+func (v *View) State() *fsm.View { return v.state }
+
 // Epoch returns the number of the history that indexes count in.
 func (v *View) Epoch() uint64 { return v.state.Epoch() }
 
@@ -50,7 +53,7 @@ func (v *View) Held() bool { return v.state.Held() }
 func (v *View) LogTime() int64 { return v.state.LogTime() }
 
 // IDs gives records their ids.
-func (v *View) IDs() IDs { return IDs{v.session.barrier} }
+func (v *View) IDs() IDs { return NewIDs(v.session.barrier) }
 
 // Members returns how many live records are in a scope.
 func (v *View) Members(scope fsm.ScopeID) uint64 {

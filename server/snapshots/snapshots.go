@@ -223,7 +223,7 @@ func (k *Keeper) judge(ctx context.Context, state *fsm.FSM, m *backup.Manifest, 
 	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has nothing to compare with
 		defer hold.Release()
 		list := sha256.New()
-		answer.Revived, answer.Others = catalog.Revived(then.View(), hold.View(), maxRevived, list)
+		answer.Revived, answer.Others = revived(then.View(), hold.View(), maxRevived, list)
 		if c, _, err := hold.View().SealConfig(); err == nil && c.SetID != m.SetID {
 			answer.Revived = append(answer.Revived, kms.Revived{What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares), How: "from before the last rekey open the cluster again: rekey after the restore"})
 			list.Write(c.SetID[:])

@@ -1,21 +1,23 @@
-package catalog
+package snapshots
 
 import (
 	"cmp"
 	"fmt"
 	"io"
+	"reflect"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/catalog"
 )
 
-// Revived says what a restore would bring back: the keys, access keys and other rights that the earlier state (then) has and the present one
+// revived says what a restore would bring back: the keys, access keys and other rights that the earlier state (then) has and the present one
 // (now) has no more. It returns the first most of them, and how many more there are. It writes all of them to list.
-func Revived(then, now *View, most int, list io.Writer) (all []kms.Revived, others int) {
+func revived(then, now *catalog.View, most int, list io.Writer) (all []kms.Revived, others int) {
 	for _, kind := range []fsm.Kind{fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret} {
-		then.state.Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
+		then.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 			ref := fsm.Ref{Kind: kind, ID: id}
-			if revision, live := now.state.Revision(kind, id); live && revision == r.Revision {
+			if revision, live := now.State().Revision(kind, id); live && revision == r.Revision {
 				return true
 			}
 			was, err := then.Open(ref)
@@ -26,7 +28,7 @@ func Revived(then, now *View, most int, list io.Writer) (all []kms.Revived, othe
 			if now.Has(ref) {
 				is, _ = now.Open(ref)
 			}
-			if sameBody(was, is) {
+			if reflect.DeepEqual(was, is) {
 				return true // it was sealed anew
 			}
 			what, name, how := revives(was, is)
