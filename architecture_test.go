@@ -118,7 +118,7 @@ var imports = map[string][]string{
 	"cmd/lockstep/internal/secretcmd": {"api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/iamcmd":    {"auth/vocabulary", "api/client", "kms", "auth/policy", "cmd/lockstep/internal/cli"},
 
-	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "auth/policy", "cmd/lockstep/internal/keycmd", "api/client", "kms", "cmd/lockstep/internal/cli"},
+	"cmd/lockstep/internal/migratecmd": {"text", "awsenv", "platform", "auth/policy", "cmd/lockstep/internal/keycmd", "api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/kubecmd":    {"platform", "stream", "api/client", "kms", "cmd/lockstep/internal/cli"},
 	"cmd/lockstep/internal/volumecmd":  {"platform", "secret", "api/client", "kms", "cmd/lockstep/internal/cli"},
 

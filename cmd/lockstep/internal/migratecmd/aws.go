@@ -35,10 +35,10 @@ if they are set, AWS_SESSION_TOKEN, AWS_ENDPOINT_URL_KMS and AWS_CA_BUNDLE.`,
 	}
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "only this key of AWS, by id, ARN or alias; repeatable")
 	cmd.Flags().BoolVar(&m.dryRun, "dry-run", false, "read and report, but create nothing")
-	cmd.Flags().BoolVar(&m.defaultPolicy, "default-policy", false, "give new keys the default key policy instead of their own")
+	cmd.Flags().BoolVar(&m.defaultPolicy, "default-policy", false, "with --key: drop the key's policy, Deny statements included")
 	cmd.AddCommand(a.awsReEncrypt())
 	return cli.Calls(cmd, kms.OpGetCallerIdentity.Name, kms.OpGetResources.Name, kms.OpDescribeKey.Name, kms.OpCreateKey.Name, kms.OpReplicateKey.Name,
-		kms.OpGetKeyRotationStatus.Name, kms.OpEnableKeyRotation.Name, kms.OpListGrants.Name, kms.OpCreateGrant.Name, kms.OpDisableKey.Name,
+		kms.OpGetKeyRotationStatus.Name, kms.OpEnableKeyRotation.Name, kms.OpCreateGrant.Name, kms.OpDisableKey.Name,
 		kms.OpCreateAlias.Name, kms.OpTagResource.Name)
 }
 
@@ -75,6 +75,9 @@ func (m *awsMigration) refuseSelf(ctx context.Context, key string) error {
 }
 
 func (m *awsMigration) run(ctx context.Context, keys []string) error {
+	if m.defaultPolicy && len(keys) == 0 {
+		return cli.Misuse("--default-policy drops a key's policy with its Deny statements: name the keys with --key")
+	}
 	err := m.connect(ctx)
 	if err == nil && len(keys) == 0 {
 		keys, err = m.source.keys(ctx)

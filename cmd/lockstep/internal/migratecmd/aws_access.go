@@ -19,11 +19,13 @@ type awsAccess struct {
 	partition, account string // here
 	note               func(format string, args ...any)
 
-	changed bool // whether anything was translated
+	changed bool   // whether anything was translated
+	lost    string // a value that cannot be
 }
 
 var (
 	awsIdentityARN = regexp.MustCompile(`(?s)^arn:[^:]*:(iam|sts)::(\d{12}):(.*)$`)
+	awsUniqueID    = regexp.MustCompile(`^(AIDA|AROA)`) // of users and roles, which have new ones here
 	awsAccountID   = regexp.MustCompile(`^\d{12}$`)
 )
 
@@ -73,6 +75,10 @@ func (t *awsAccess) walk(name string, value any) any {
 		case strings.HasPrefix(name, "kms:encryptioncontext") || strings.Contains(name, "tag/"): // users' own data, which moves unchanged
 		default:
 			value = t.principal(v)
+			missed := value == v && t.from != t.account && strings.Contains(v, t.from) && (name == "aws" || strings.HasPrefix(name, "aws:principal"))
+			if missed || name == "aws:userid" && awsUniqueID.MatchString(v) {
+				t.lost = v
+			}
 		}
 		t.changed = t.changed || value != v
 	}
@@ -94,7 +100,10 @@ func (t *awsAccess) policy(text string) (kms.PolicyDocument, error) {
 	if err := decoder.Decode(&document); err != nil {
 		return "", err
 	}
-	if t.walk("", document); !t.changed {
+	if t.walk("", document); t.lost != "" { // a Deny that names it would silently stop applying
+		return "", kms.Errorf(kms.CodeMalformedPolicy, "its policy names %q, which matches nobody here", t.lost)
+	}
+	if !t.changed {
 		return kms.PolicyDocument(text), nil
 	}
 	translated, err := json.MarshalIndent(document, "", "  ")

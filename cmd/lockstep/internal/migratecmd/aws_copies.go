@@ -10,15 +10,22 @@ import (
 )
 
 // A key is created together with a tag that has the ARN of its original. That is all the state of a migration, so there is no file to lose.
+const awsTag = "lockstep:migrated-from"
+
+// How far a copy is. The stage follows the ARN in the tag, after a blank.
 const (
-	awsTag        = "lockstep:migrated-from"
-	awsUnfinished = " unfinished" // after the ARN, until all that belongs to the key is here
+	awsCreated         = "unfinished"
+	awsCreatedDisabled = "unfinished-disabled" // the original was disabled then. That it is disabled later must not stop the copy
+	awsNeedsAliases    = "needs-aliases"       // it may be in use: its grants and state are left alone
+	awsFinished        = ""
 )
+
+func awsTagValue(original, stage string) string { return strings.TrimSpace(original + " " + stage) }
 
 // awsCopy is the key here that stands for one at AWS.
 type awsCopy struct {
-	arn      string // "" if there is none
-	finished bool
+	arn   string // "" if there is none
+	stage string
 }
 
 // awsCopies has the copies in one region, by the ARN at AWS.
@@ -33,8 +40,8 @@ func findAWSCopies(ctx context.Context, c *client.Client) (awsCopies, error) {
 		}
 		for _, key := range page.ResourceTagMappingList {
 			for _, tag := range key.Tags {
-				if original, unfinished := strings.CutSuffix(tag.Value, awsUnfinished); tag.Key == awsTag {
-					copies[original] = append(copies[original], awsCopy{key.ResourceARN, !unfinished})
+				if original, stage, _ := strings.Cut(tag.Value, " "); tag.Key == awsTag {
+					copies[original] = append(copies[original], awsCopy{key.ResourceARN, stage})
 				}
 			}
 		}

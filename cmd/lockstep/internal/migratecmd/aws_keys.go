@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -32,6 +32,9 @@ func (o *awsOutcome) note(format string, args ...any) {
 
 // check records err, if there is one.
 func (o *awsOutcome) check(what string, err error) {
+	if kms.CodeOf(err) == kms.CodeKeyDisabled {
+		err = fmt.Errorf("%w: enable the key here, and run the command again", err)
+	}
 	if err != nil {
 		o.Problems = append(o.Problems, what+": "+cli.OneLine(err))
 	}
@@ -67,7 +70,7 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 		return err
 	}
 	o.KeyID, o.Aliases = known.arn, k.aliases
-	if known.finished {
+	if known.arn != "" && known.stage == awsFinished {
 		o.Result = "already migrated"
 		return nil
 	}
@@ -77,16 +80,22 @@ func (m *awsMigration) migrate(ctx context.Context, o *awsOutcome) error {
 	}
 	if m.dryRun {
 		o.Result = "would migrate"
-		m.addAliases(ctx, o)
+		m.freeAliases(ctx, o)
 		return nil
 	}
 	if o.KeyID == "" {
+		if strings.Contains(strings.ToLower(string(request.Policy)), "kms:resourcealiases") && len(m.freeAliases(ctx, o)) < len(o.Aliases) {
+			return errors.New("its policy depends on its aliases")
+		}
+		if known.stage = awsCreated; k.KeyState == kms.StateDisabled {
+			known.stage = awsCreatedDisabled
+		}
+		request.Tags[awsTag] = awsTagValue(k.ARN, known.stage)
 		if o.KeyID, err = m.create(ctx, k, request); err != nil {
 			return err
 		}
 	}
-	m.finish(ctx, k, grants, o)
-	m.copies[k.ARN] = []awsCopy{{o.KeyID, len(o.Problems) == 0}}
+	m.copies[k.ARN] = []awsCopy{{o.KeyID, m.finish(ctx, k, grants, known.stage, o)}}
 	return nil
 }
 
@@ -108,6 +117,9 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	case k.Origin == kms.OriginExternal:
 		r.Origin = k.Origin
 		o.note("its material was imported into AWS: import it here too, with 'lockstep key import'")
+		if k.ValidTo != 0 {
+			o.note("its material expires at AWS on %s: set that again when you import it", time.Unix(int64(k.ValidTo), 0).UTC().Format(time.RFC3339))
+		}
 	case k.KeySpec != kms.SymmetricDefault:
 		o.note("it has new material: signatures, MACs and public keys from AWS do not match it")
 	case k.Origin != kms.OriginAWSKMS:
@@ -120,7 +132,6 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 			r.Tags[name] = value
 		}
 	}
-	r.Tags[awsTag] = k.ARN + awsUnfinished
 
 	partition, _, _ := strings.Cut(strings.TrimPrefix(m.caller.ARN, "arn:"), ":")
 	access := &awsAccess{keyARN: k.ARN, from: k.AWSAccountID, partition: partition, account: m.caller.Account, note: o.note}
@@ -134,7 +145,7 @@ func (m *awsMigration) translate(k *awsKey, o *awsOutcome) (r *kms.CreateKeyRequ
 	switch {
 	case o.KeyID != "": // it got its policy when it was created
 	case m.defaultPolicy:
-		o.note("it has the default key policy instead of its own")
+		o.note("it has the default key policy instead of its own, whose Deny statements no longer apply")
 	default:
 		r.Policy, err = access.policy(k.policy)
 	}
@@ -183,8 +194,31 @@ func (m *awsMigration) replicate(ctx context.Context, k *awsKey, r *kms.CreateKe
 	return made.Key.ARN, nil
 }
 
-// finish adds what the key still lacks. A disabled key takes neither rotation nor grants, so those come first.
-func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, o *awsOutcome) {
+// finish adds what the key still lacks, and returns the stage that it reaches. Aliases come first, since the policy may deny by them.
+func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, stage string, o *awsOutcome) string {
+	for _, alias := range m.freeAliases(ctx, o) {
+		_, err := m.here.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: o.KeyID})
+		o.check(alias, err)
+	}
+	ofAliases := len(o.Problems)
+	if stage != awsNeedsAliases {
+		m.configure(ctx, k, grants, stage == awsCreatedDisabled && k.KeyState == kms.StateDisabled, o)
+	}
+	switch len(o.Problems) {
+	case 0:
+		stage = awsFinished
+	case ofAliases:
+		stage = awsNeedsAliases
+	}
+	o.check("recording its progress", m.here.TagResource(ctx, &kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{awsTag: awsTagValue(k.ARN, stage)}}))
+	if o.Result = "migrated"; len(o.Problems) > 0 {
+		o.Result = "unfinished"
+	}
+	return stage
+}
+
+// configure disables the key last, because a disabled key takes neither rotation nor grants.
+func (m *awsMigration) configure(ctx context.Context, k *awsKey, grants []*kms.CreateGrantRequest, disable bool, o *awsOutcome) {
 	key := &kms.KeyRequest{KeyID: o.KeyID}
 	if k.rotation.KeyRotationEnabled {
 		if now, err := m.here.GetKeyRotationStatus(ctx, key); err != nil || !now.KeyRotationEnabled {
@@ -194,49 +228,27 @@ func (m *awsMigration) finish(ctx context.Context, k *awsKey, grants []*kms.Crea
 	}
 	for _, g := range grants {
 		g.KeyID = o.KeyID
-		if _, err := m.here.CreateGrant(ctx, g); err != nil && !m.hasGrant(ctx, g) {
+		if _, err := m.here.CreateGrant(ctx, g); err != nil {
 			o.check("grant "+g.Name, err)
 		}
 	}
-	if k.KeyState == kms.StateDisabled {
+	if disable {
 		_, err := m.here.DisableKey(ctx, key)
-		o.check("disabling it", err)
-	}
-	m.addAliases(ctx, o)
-	if len(o.Problems) == 0 {
-		o.check("marking it as finished", m.here.TagResource(ctx, &kms.TagResourceRequest{KeyID: o.KeyID, Tags: map[string]string{awsTag: k.ARN}}))
-	}
-	if o.Result = "migrated"; len(o.Problems) > 0 {
-		o.Result = "unfinished"
+		o.check("it is disabled at AWS, but not here", err)
 	}
 }
 
-// hasGrant reports whether an earlier run made g, before it disabled the key.
-func (m *awsMigration) hasGrant(ctx context.Context, g *kms.CreateGrantRequest) bool {
-	for r := (&kms.ListGrantsRequest{KeyID: g.KeyID, GranteePrincipal: g.GranteePrincipal}); ; {
-		page, err := m.here.ListGrants(ctx, r)
-		if err != nil {
-			return false
-		}
-		found := slices.ContainsFunc(page.Grants, func(e kms.GrantEntry) bool {
-			return e.Name == g.Name && slices.Equal(e.Operations, g.Operations) && reflect.DeepEqual(e.Constraints, g.Constraints)
-		})
-		if r.Marker = page.NextMarker; found || r.Marker == "" {
-			return found
-		}
-	}
-}
-
-// addAliases never takes an alias away from another key.
-func (m *awsMigration) addAliases(ctx context.Context, o *awsOutcome) {
+// freeAliases returns the aliases that are yet to be made. One that names another key is a problem, and is never taken away.
+func (m *awsMigration) freeAliases(ctx context.Context, o *awsOutcome) (free []string) {
 	for _, alias := range o.Aliases {
-		holder, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias})
-		switch {
-		case err == nil && holder.Key.ARN != o.KeyID:
-			o.check(alias, errors.New("it already names another key here, "+holder.Key.KeyID))
-		case err != nil && !m.dryRun:
-			_, err := m.here.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: o.KeyID})
+		switch holder, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias}); {
+		case kms.CodeOf(err) == kms.CodeNotFound:
+			free = append(free, alias)
+		case err != nil:
 			o.check(alias, err)
+		case holder.Key.ARN != o.KeyID:
+			o.check(alias, errors.New("it already names another key here, "+holder.Key.KeyID))
 		}
 	}
+	return free
 }

@@ -57,12 +57,14 @@ func parseAWSRows(raw []byte) (rows []*awsRow, err error) {
 	return rows, nil
 }
 
-// record puts the outcome into the row's line. A row has a new ciphertext only if this run has checked it.
+// record puts the outcome into the row's line. An outage says nothing against an earlier run's ciphertext, so that stays.
 func (r *awsRow) record(moved []byte, key string, err error) {
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(r.line, &members) // parseAWSRows has read it as an object
-	delete(members, "new_ciphertext")
-	delete(members, "new_key_id")
+	if !awsFatal(err) {
+		delete(members, "new_ciphertext")
+		delete(members, "new_key_id")
+	}
 	delete(members, "migration_error")
 	if r.err = err; err != nil {
 		members["migration_error"], _ = json.Marshal(cli.OneLine(err))

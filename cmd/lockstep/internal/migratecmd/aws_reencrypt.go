@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/awsenv"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/platform"
 )
 
 const awsMaxCiphertext = 6144
@@ -75,6 +76,9 @@ added, or with "migration_error". Feed the output back in to retry the failures.
 }
 
 func (e *awsReEncryption) connect(ctx context.Context) (err error) {
+	if err := platform.Harden(); err != nil {
+		return err
+	}
 	if e.here, err = e.app.Connect(); err != nil {
 		return err
 	}

@@ -93,6 +93,7 @@ type (
 		KeyUsage                       kms.KeyUsage
 		KeyManager                     kms.KeyManager
 		Origin                         kms.Origin
+		ValidTo                        float64 // Unix seconds
 		MultiRegion                    bool
 		MultiRegionConfiguration       struct{ PrimaryKey kms.RegionalKey }
 	}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// shell runs command lines in a directory of its own. TestMain has put lockstep on the PATH.
+type shell struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func newShell(t *testing.T, addr, accessKeyID, secret string, programs ...string) *shell {
+	t.Helper()
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
+			t.Skip(err)
+		}
+	}
+	return &shell{t, t.TempDir(), []string{"PATH=" + os.Getenv("PATH"), "LOCKSTEP_ADDR=" + addr, "LOCKSTEP_ACCESS_KEY_ID=" + accessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY=" + secret}}
+}
+
+func (s *shell) try(script string) (string, error) {
+	cmd := exec.CommandContext(s.t.Context(), "bash", "-eo", "pipefail", "-c", script)
+	cmd.Dir, cmd.Env = s.dir, s.env
+	out, err := cmd.CombinedOutput()
+	return strings.TrimSpace(string(out)), err
+}
+
+// ok runs a script that must succeed and print all of the words; fails runs one that must not succeed.
+func (s *shell) ok(script string, words ...string) string {
+	s.t.Helper()
+	return s.expect(true, script, words)
+}
+
+func (s *shell) fails(script string, words ...string) {
+	s.t.Helper()
+	s.expect(false, script, words)
+}
+
+func (s *shell) expect(success bool, script string, words []string) string {
+	s.t.Helper()
+	out, err := s.try(script)
+	if success != (err == nil) {
+		s.t.Fatalf("%s: error %v\n%s", script, err, out)
+	}
+	for _, word := range words {
+		if !strings.Contains(out, word) {
+			s.t.Errorf("%s does not say %q:\n%s", script, word, out)
+		}
+	}
+	return out
+}
+
+func (s *shell) write(name, content string) {
+	s.t.Helper()
+	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(content), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+}
