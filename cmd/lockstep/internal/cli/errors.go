@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
@@ -57,8 +61,15 @@ func OneLine(err error) string {
 
 // Passing reports whether err says that the cluster cannot be reached or cannot serve at present, as opposed to refusing the request.
 func Passing(err error) bool {
-	if e, ok := errors.AsType[*client.Error](err); ok {
+	switch e := err.(type) {
+	case *client.Error:
 		return e.Status == http.StatusTooManyRequests || e.Status >= http.StatusInternalServerError
+	case *url.Error, *net.OpError:
+		return true
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), Passing)
+	case interface{ Unwrap() error }:
+		return Passing(e.Unwrap())
 	}
-	return errors.As(err, new(*url.Error))
+	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
 }

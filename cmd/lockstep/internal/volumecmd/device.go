@@ -158,18 +158,22 @@ func (d *device) formattable(overwrite bool) error {
 	return nil
 }
 
-// exclude keeps other rotations of the volume on this machine out, until d.lock is closed. The device's own lock is cryptsetup's.
-func (d *device) exclude(uuid string) error {
+// exclude keeps other formats and rotations on this machine off the device, until d.lock is closed. The device's own lock is cryptsetup's.
+func (d *device) exclude() error {
+	file, err := platform.Look(d.path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", d.path, err)
+	}
 	if err := os.MkdirAll(lockDir, 0o755); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(lockDir, "lockstep-volume-"+uuid), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(filepath.Join(lockDir, fmt.Sprintf("lockstep-volume-%d-%d", file.Device, file.Number)), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
 	if err := platform.LockFile(f); err != nil {
 		f.Close()
-		return fmt.Errorf("%s is being rotated already: %w", d.path, err)
+		return fmt.Errorf("%s is being rotated or formatted: %w", d.path, err)
 	}
 	d.lock = f
 	return nil
@@ -208,8 +212,8 @@ func (d *device) fits(slot string, passphrase secret.Bytes) (bool, error) {
 	return err == nil, err
 }
 
-// mapping returns the name under which the device is open, or "". Snapshots share their origin's UUID, so that alone does not tell.
-func (d *device) mapping(uuid string) (string, error) {
+// mapping returns the name under which the device is open, or "". Snapshots share their origin's UUID, so that does not tell.
+func (d *device) mapping() (string, error) {
 	self, err := os.Stat(d.path)
 	if err != nil {
 		return "", err
@@ -217,16 +221,16 @@ func (d *device) mapping(uuid string) (string, error) {
 	mappings, _ := filepath.Glob("/sys/block/dm-*/dm") // the pattern is valid
 	for _, dir := range mappings {
 		id, _ := os.ReadFile(dir + "/uuid") // another volume may just have been closed
-		if !bytes.HasPrefix(id, []byte("CRYPT-LUKS2-"+strings.ReplaceAll(uuid, "-", ""))) {
+		if !bytes.HasPrefix(id, []byte("CRYPT-")) {
 			continue
 		}
 		line, err := os.ReadFile(dir + "/name")
 		if err != nil {
-			return "", err
+			continue
 		}
 		name := strings.TrimSpace(string(line))
 		status, err := output(d.command(nil, "status", "--", name))
-		if err != nil {
+		if _, gone := os.Stat(dir); err != nil && gone == nil {
 			return "", err
 		}
 		for _, kind := range []string{"device", "loop"} {

@@ -39,6 +39,7 @@ type header struct {
 	uuid, name string
 	slots      []string
 	tokens     []*token // ours only
+	unreadable error    // why some of ours are not among them
 }
 
 // parseMetadata reads the JSON area of a header.
@@ -55,11 +56,12 @@ func parseMetadata(metadata []byte) (*header, error) {
 		case t.Type != tokenType:
 			continue
 		case t.Version > tokenVersion:
-			return nil, fmt.Errorf("token %s was written by a newer release of lockstep: use that one", id)
+			h.unreadable = fmt.Errorf("token %s was written by a newer release of lockstep: use that one", id)
 		case err != nil || t.Version != tokenVersion || t.KeyID == "" || t.Volume == "" || len(t.Ciphertext) == 0:
-			return nil, fmt.Errorf("token %s is damaged", id)
+			h.unreadable = fmt.Errorf("token %s is damaged", id)
+		default:
+			h.tokens = append(h.tokens, t)
 		}
-		h.tokens = append(h.tokens, t)
 	}
 	return h, nil
 }

@@ -15,16 +15,16 @@ import (
 //  3. Add its token, read that back and try it.
 //  4. Remove our other tokens, each after its slot. That includes what interrupted rotations left.
 func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
+	if err := v.exclude(); err != nil {
+		return nil, err
+	}
+	defer v.lock.Close()
 	h, err := v.header()
 	if err != nil {
 		return nil, err
 	}
-	if err := v.exclude(h.uuid); err != nil {
-		return nil, err
-	}
-	defer v.lock.Close()
-	if h, err = v.header(); err != nil { // it may have changed before the lock was ours
-		return nil, err
+	if h.unreadable != nil { // its slot would outlive the rotation
+		return nil, fmt.Errorf("%s: %w", v.path, h.unreadable)
 	}
 	old, err := v.unlock(ctx, h.tokens, "")
 	if err != nil {
@@ -33,6 +33,13 @@ func (v *volume) rotate(ctx context.Context, key string) (*report, error) {
 	defer old.passphrase.Wipe()
 	if key == "" && slices.ContainsFunc(h.tokens, func(t *token) bool { return t.KeyID != old.KeyID }) {
 		return nil, fmt.Errorf("moving %s to another key was interrupted: say with --key which one it should have", v.path)
+	}
+	for _, t := range h.tokens { // so that failing runs do not fill the header with plans
+		if len(t.Keyslots) == 0 && !slices.Contains(h.slots, t.Planned) {
+			if err := v.retire(ctx, h, t, old); err != nil {
+				return nil, err
+			}
+		}
 	}
 	slot, ok := h.freeSlot()
 	if !ok {
@@ -101,7 +108,7 @@ func (v *volume) owns(ctx context.Context, t *token, slot string) (bool, error) 
 	}
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {
-		return false, err
+		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover token %s: %w", slot, t.id, err)
 	}
 	defer passphrase.Wipe()
 	return v.fits(slot, passphrase)

@@ -88,7 +88,7 @@ func (v *volume) unlock(ctx context.Context, tokens []*token, key string) (*data
 		}
 	}
 	if len(failures) == 0 {
-		return nil, fmt.Errorf("%s has no Lockstep token: another tool encrypted it, or 'lockstep volume format' did not finish", v.path)
+		return nil, fmt.Errorf("%s has no usable Lockstep token; if it ever held data, do not format it: use its header backup or recovery key", v.path)
 	}
 	return nil, fmt.Errorf("cannot unlock %s: %w", v.path, errors.Join(failures...))
 }
@@ -113,6 +113,10 @@ func (v *volume) store(ctx context.Context, k *dataKey) (*header, error) {
 }
 
 func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (*report, error) {
+	if err := v.exclude(); err != nil {
+		return nil, err
+	}
+	defer v.lock.Close()
 	var id [16]byte
 	rand.Read(id[:])
 	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // version 4
@@ -125,10 +129,8 @@ func (v *volume) format(ctx context.Context, key, name string, overwrite bool) (
 	if err := v.formattable(overwrite); err != nil { // only now, since the cluster may have taken a while
 		return nil, err
 	}
-	if old, err := v.header(); err == nil { // cryptsetup refuses a block device that is in use, but not an image file
-		if name, err := v.mapping(old.uuid); err != nil || name != "" {
-			return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was left as it is", v.path, mapperDir, name))
-		}
+	if name, err := v.mapping(); err != nil || name != "" { // cryptsetup refuses a block device that is in use, but not an image file
+		return nil, cmp.Or(err, fmt.Errorf("%s is open as %s%s, and was left as it is", v.path, mapperDir, name))
 	}
 	args := []string{"luksFormat", v.path, "--batch-mode", "--type=luks2", "--cipher=aes-xts-plain64", "--key-size=512",
 		"--key-file=-", "--key-slot=" + k.slot, "--uuid=" + uuid, "--label=" + labelPrefix + cmp.Or(name, uuid)}
@@ -156,7 +158,7 @@ func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
 	}
 	k, err := v.unlock(ctx, h.tokens, o.key)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(h.unreadable, err)
 	}
 	defer k.passphrase.Wipe()
 	h.name = cmp.Or(o.name, h.name)
@@ -165,7 +167,7 @@ func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
 	}
 	r := v.report(h, k.KeyID, "opened")
 	r.Path = mapperDir + h.name
-	switch name, err := v.mapping(h.uuid); {
+	switch name, err := v.mapping(); {
 	case err != nil:
 		return nil, err
 	case name == h.name && !o.readOnly:
@@ -189,7 +191,7 @@ func (v *volume) close() (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, err := v.mapping(h.uuid)
+	name, err := v.mapping()
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+)
+
+// volumeRig has the key and the credentials of docs/volumes.md, and an image file, disk. None of these tests needs dm-crypt.
+type volumeRig struct {
+	*shell
+	node *servicetest.Node
+}
+
+func newVolumeRig(t *testing.T) *volumeRig {
+	t.Parallel()
+	cluster := servicetest.New(t)
+	r := &volumeRig{node: cluster.Node(servicetest.Options{})}
+	server := httptest.NewServer(handler(&node{}, r.node.Service))
+	t.Cleanup(server.Close)
+	r.shell = newShell(t, server.URL, cluster.Root.AccessKeyID, cluster.Root.Secret, "cryptsetup", "jq", "openssl")
+	r.follow("user create")
+	r.ok("truncate -s 20M disk; lockstep volume format disk --key alias/db --name db --credentials credentials")
+	return r
+}
+
+// follow runs the block of docs/volumes.md that has a text.
+func (r *volumeRig) follow(text string) {
+	r.t.Helper()
+	page, err := os.ReadFile("../../docs/volumes.md")
+	for block := range strings.SplitSeq(strings.ReplaceAll(string(page), "/dev/sdb", "disk"), "```") {
+		if script, ok := strings.CutPrefix(block, "sh\n"); ok && strings.Contains(script, text) && !strings.Contains(script, "/dev/") {
+			r.ok(script)
+			return
+		}
+	}
+	r.t.Fatalf("the page has no commands with %q: %v", text, err)
+}
+
+// intercepted returns a rotation in which script runs before each call of cryptsetup. There $real is the program, and $PPID is lockstep.
+func (r *volumeRig) intercepted(script string) string {
+	r.write("script", "#!/bin/sh\n"+script+"\nexec $real \"$@\"\n")
+	return `install -D script bin/cryptsetup; real=$(command -v cryptsetup) PATH=$PWD/bin:$PATH lockstep volume rotate disk`
+}
+
+const (
+	volumeOpens    = "lockstep volume open disk --dry-run"
+	volumeRecovers = "cryptsetup open --test-passphrase disk --key-file recovery.key"
+	volumeCounts   = `cryptsetup luksDump --dump-json-metadata disk | jq '"slots=\(.keyslots | length) tokens=\(.tokens | length)."'`
+)
+
+func TestVolumeLifecycle(t *testing.T) {
+	r := newVolumeRig(t)
+	uuid := r.ok("cryptsetup luksUUID disk")
+	r.ok(volumeOpens+" --key alias/db -o json", `"name": "db"`, uuid)
+	if !strings.Contains(string(r.node.Lines()), `"lockstep:volume":"`+uuid) {
+		t.Error("the audit trail does not name the volume")
+	}
+	r.follow("recovery.key")
+	r.follow("volume rotate")
+	r.follow("luksHeaderBackup")
+	r.ok("dd if=/dev/zero of=disk bs=1M count=1 conv=notrunc; cryptsetup -q luksHeaderRestore disk --header-backup-file db-*.header")
+
+	r.ok("lockstep key create --alias alias/next; lockstep key disable alias/db")
+	r.fails("lockstep volume open disk --retry-for 1h", "key_disabled")
+	r.fails("lockstep volume rotate disk --key alias/next", "key_disabled")
+	r.ok("lockstep key enable alias/db")
+	r.fails(volumeOpens+" --key alias/next", "incorrect_key")
+	r.ok("lockstep volume rotate disk --key alias/next; lockstep key disable alias/db")
+	r.ok("cryptsetup -q luksUUID disk --uuid " + testKey)
+
+	var asked atomic.Int32
+	r.node.Break(servicetest.Faults{Lease: func() error {
+		if asked.Add(1) <= 2 {
+			return kms.Errorf(kms.CodeNoLease, "Cut off.")
+		}
+		return nil
+	}})
+	r.ok(volumeOpens+" --retry-for 1h", "waiting:", "would open")
+	r.ok(volumeRecovers+";"+volumeCounts, "slots=2 tokens=1.")
+	r.ok("lockstep volume close disk", "not open")
+}
+
+func TestVolumeFormatKeepsData(t *testing.T) {
+	r := newVolumeRig(t)
+	r.ok("echo data > front; truncate -s 20M front; truncate -s 140M back; echo data >> back; touch small; mkfifo pipe")
+	before := r.ok("cksum disk front back")
+	for args, want := range map[string]string{"disk": "already an encrypted volume", "front": "holds data", "back": "holds data",
+		"small": "too small", "pipe": "neither", "front --overwrite --key alias/none": "not_found", "front --overwrite --name a/b": "--name"} {
+		r.fails("lockstep volume format --key alias/db "+args, want)
+	}
+	r.ok("sed 's/, \"kms:Decrypt\"//' policy.json > half.json; lockstep user policy put db-host use-key half.json")
+	r.fails("lockstep volume format front --key alias/db --overwrite --credentials credentials", "access_denied")
+	r.ok("cksum disk front back", before)
+	r.ok("lockstep volume format front --key alias/db --overwrite; lockstep volume open front --dry-run")
+}
+
+func TestVolumeRotationKilledAtEveryStep(t *testing.T) {
+	r := newVolumeRig(t)
+	for step := 1; ; step++ {
+		out, err := r.try(": > steps; " + r.intercepted(fmt.Sprintf(`case $1 in token|luksAddKey|luksKillSlot) echo >> steps; esac
+			if [ $(wc -l < steps) = %d ]; then echo killed > steps; kill -9 $PPID; exit; fi`, step)))
+		if err == nil && step > 6 {
+			return
+		}
+		if r.ok("cat steps") != "killed" {
+			t.Fatalf("step %d: %v: %s", step, err, out)
+		}
+		r.ok(volumeOpens+"; lockstep volume rotate disk;"+volumeCounts, "slots=1 tokens=1.")
+	}
+}
+
+func TestVolumeRotationRemovesOnlyWhatIsReplaced(t *testing.T) {
+	r := newVolumeRig(t)
+	r.fails(r.intercepted(`[ $1 != luksAddKey ] || exit 1`), "did not finish")
+	r.fails(r.intercepted(`[ $1 != luksAddKey ] || exit 1`))
+	r.ok(volumeCounts, "slots=1 tokens=2.")
+	r.follow("recovery.key") // takes the slot that was planned
+	r.ok(r.intercepted(`[ $1 != luksAddKey ] || PATH=${PATH#*:} lockstep volume rotate disk > second 2>&1`))
+	r.ok("cat second;"+volumeRecovers+";"+volumeCounts, "being rotated", "slots=2 tokens=1.")
+
+	r.fails(r.intercepted(`if [ $2 = import ]; then jq '.volume = "garbled"' | $real "$@"; exit; fi`), "did not finish")
+	r.ok(volumeOpens)
+}
