@@ -16,6 +16,8 @@ import (
 const (
 	defaultPatience = 3 * time.Second        // the API server's default; for calls without a deadline
 	headStart       = 300 * time.Millisecond // that a node gets before the next one is asked too
+
+	firstPause, lastPause = 100 * time.Millisecond, 400 * time.Millisecond // between rounds in which every node failed
 )
 
 // nodes finds a node that answers in time. The client's own failover waits for one node after the other, so within three seconds it would
@@ -49,13 +51,35 @@ func (n *nodes) config() client.Config {
 	return cfg
 }
 
-// ask returns the first answer or refusal that f gets from a node. The audit trail shows label in the user agent.
-func ask[T any](ctx context.Context, n *nodes, label string, f func(context.Context, *client.Client) (T, error)) (T, error) {
+// ask returns the first answer or refusal that f gets from a node, in the region of key. The audit trail shows label in the user agent.
+func ask[T any](ctx context.Context, n *nodes, key, label string, f func(context.Context, *client.Client) (T, error)) (T, error) {
 	patience := defaultPatience
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = time.Until(deadline)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience/10*9) // so that the caller gets our reasons instead of its own timeout
+	defer cancel()
+	cfg := n.config()
+	cfg.UserAgent += " (" + label + ")"
+	if ref, err := kms.ParseKeyRef(key); err == nil && ref.Scope.Region != "" {
+		cfg.Region = ref.Scope.Region
+	}
+	for pause := firstPause; ; pause *= 2 {
+		answer, err := race(ctx, n, cfg, patience, f)
+		if err == nil || refused(err) || pause > lastPause {
+			return answer, err
+		}
+		select {
+		case <-ctx.Done():
+			return answer, err
+		case <-time.After(pause):
+		}
+	}
+}
+
+// race is one round over the nodes.
+func race[T any](ctx context.Context, n *nodes, cfg client.Config, patience time.Duration, f func(context.Context, *client.Client) (T, error)) (T, error) {
+	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait() // no loser of the race may touch the view or the plaintext afterwards
 	defer cancel()
@@ -65,8 +89,7 @@ func ask[T any](ctx context.Context, n *nodes, label string, f func(context.Cont
 		answer T
 		err    error
 	}
-	cfg, first := n.config(), int(n.preferred.Load())
-	cfg.UserAgent += " (" + label + ")"
+	first := int(n.preferred.Load())
 	attempts := max(len(cfg.Addrs), 2) // a single address may be a load balancer
 	results := make(chan result, attempts)
 	var failed client.Unanswered

@@ -47,7 +47,7 @@ type plugin struct {
 
 // Status tries the key. A failure is a gRPC error: a bad healthz text beside a valid key_id would let the API server write on for ever.
 func (p *plugin) Status(ctx context.Context, _ *kmsv2.StatusRequest) (*kmsv2.StatusResponse, error) {
-	_, err := ask(ctx, p.nodes, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
+	_, err := ask(ctx, p.nodes, p.key, "Status", func(ctx context.Context, c *client.Client) (struct{}, error) {
 		_, seen, err := roundTrip(ctx, c, p.key, []byte("status"))
 		if err == nil {
 			err = p.view.advance(seen)
@@ -75,7 +75,7 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 	}
 	keyID, known := p.view.current()
 	call := label("Encrypt", r.Uid)
-	ciphertext, err := ask(ctx, p.nodes, call, func(ctx context.Context, c *client.Client) ([]byte, error) {
+	ciphertext, err := ask(ctx, p.nodes, known.arn, call, func(ctx context.Context, c *client.Client) ([]byte, error) {
 		ciphertext, seen, err := roundTrip(ctx, c, known.arn, r.Plaintext)
 		if err == nil && seen.behind(known) {
 			return nil, errBehind
@@ -96,10 +96,10 @@ func (p *plugin) Encrypt(ctx context.Context, r *kmsv2.EncryptRequest) (*kmsv2.E
 func (p *plugin) Decrypt(ctx context.Context, r *kmsv2.DecryptRequest) (*kmsv2.DecryptResponse, error) {
 	arn, _, found := strings.Cut(r.KeyId, idSeparator)
 	if ref, err := kms.ParseKeyRef(arn); !found || err != nil || ref.ID == "" {
-		return nil, status.Error(codes.InvalidArgument, "the key_id was not made by this plugin: give each KMS provider a name of its own")
+		return nil, status.Error(codes.InvalidArgument, "the key_id was not made by this plugin: only the plugin that wrote the object can read it")
 	}
 	call := label("Decrypt", r.Uid)
-	answer, err := ask(ctx, p.nodes, call, func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
+	answer, err := ask(ctx, p.nodes, arn, call, func(ctx context.Context, c *client.Client) (*kms.DecryptAnswer, error) {
 		return c.Decrypt(ctx, &kms.DecryptRequest{KeyID: arn, CiphertextBlob: r.Ciphertext, EncryptionContext: purpose})
 	})
 	if err != nil {
