@@ -1,0 +1,99 @@
+package cluster
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Manual follows a page of the documentation in a directory of its own.
+type Manual struct {
+	Dir string
+
+	tb   testing.TB
+	c    *Cluster
+	text string
+}
+
+// Manual opens a page under docs.
+func (c *Cluster) Manual(tb testing.TB, page string) *Manual {
+	tb.Helper()
+	m := &Manual{Dir: tb.TempDir(), tb: tb, c: c}
+	root, err := repositoryRoot()
+	m.check(err)
+	text, err := os.ReadFile(filepath.Join(root, "docs", page))
+	m.check(err)
+	m.text = string(text)
+	return m
+}
+
+func (m *Manual) check(err error) {
+	m.tb.Helper()
+	if err != nil {
+		m.tb.Fatal(err)
+	}
+}
+
+// Block returns the first code block that has a text, with pairs of old and new replaced. Each old must be there, so that no example
+// address stays in use unnoticed.
+func (m *Manual) Block(text string, oldNew ...string) string {
+	m.tb.Helper()
+	for i, block := range strings.Split(m.text, "```") {
+		if _, block, _ = strings.Cut(block, "\n"); i%2 == 0 || !strings.Contains(block, text) {
+			continue
+		}
+		for j := 0; j < len(oldNew); j += 2 {
+			if !strings.Contains(block, oldNew[j]) {
+				m.tb.Fatalf("the block with %q has no %q", text, oldNew[j])
+			}
+		}
+		return strings.NewReplacer(oldNew...).Replace(block)
+	}
+	m.tb.Fatalf("the page has no block with %q", text)
+	return ""
+}
+
+// Run is Cluster.Shell in the directory, for a script that must succeed.
+func (m *Manual) Run(script string, env ...string) string {
+	m.tb.Helper()
+	out, err := m.c.Shell(m.tb, `cd "$DIR"; `+script, append(env, "DIR="+m.Dir)...)
+	m.check(err)
+	return strings.TrimSpace(out)
+}
+
+// Write makes a file and returns its path.
+func (m *Manual) Write(name, content string) string {
+	m.tb.Helper()
+	path := filepath.Join(m.Dir, name)
+	m.check(os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+// Start runs a program with no variables but env until the test ends, and shows its output if that fails. "lockstep" is the product.
+func (m *Manual) Start(env []string, program string, args ...string) *exec.Cmd {
+	m.tb.Helper()
+	log, err := os.CreateTemp(m.Dir, "log")
+	m.check(err)
+	defer log.Close()
+	if program == "lockstep" {
+		program, err = binary()
+		m.check(err)
+	}
+	cmd := exec.CommandContext(m.tb.Context(), program, args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = m.Dir, append(env, "HOME="+m.Dir), log, log
+	m.check(cmd.Start())
+	m.tb.Cleanup(func() {
+		if _ = cmd.Wait(); m.tb.Failed() {
+			m.tb.Log(tail(log.Name()))
+		}
+	})
+	return cmd
+}
+
+// Await polls until a condition holds.
+func (m *Manual) Await(what string, condition func() error) {
+	m.tb.Helper()
+	m.check(eventually(what, condition))
+}
