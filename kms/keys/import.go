@@ -363,8 +363,8 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 	if id == "" {
 		id = k.Current().ID
 	}
-	if madeHere(k, id) {
-		return nil, kms.Errorf(kms.CodeUnsupported, "The key material %s was made here by a rotation, so nobody could import it again. To stop the key's use, disable it.", id)
+	if k.Moved() { // without one version the whole key is unusable, and after a wrapped export nobody has a copy to import again
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s was moved from Vault, and this may be the last copy of its material. Disable the key, or retire old versions with min_decryption_version.", k.ARN)
 	}
 	c.Answer = &kms.KeyMaterialAnswer{KeyID: k.ARN, KeyMaterialID: id}
 	changed := k.Key

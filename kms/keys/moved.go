@@ -33,6 +33,7 @@ func placeMoved(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Materi
 	m.ID, m.Version, m.Vault = hex.EncodeToString(id[:]), uint32(v.Version), &kms.VaultForm{Cipher: v.Cipher, KDF: v.KDF}
 	at, has := slices.BinarySearchFunc(k.Materials, m.Version, func(m kms.Material, version uint32) int { return cmp.Compare(m.Version, version) })
 	symmetric := k.Spec == kms.SymmetricDefault
+	rotates := k.Moved() && at == len(k.Materials) // it would encrypt from now on
 	switch {
 	case k.MultiRegion != nil:
 		return kms.Errorf(kms.CodeUnsupported, "Key material from Vault cannot be imported into a multi-Region key.")
@@ -49,8 +50,15 @@ func placeMoved(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Materi
 		return nil
 	case !symmetric && k.Moved():
 		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key has version %d, and a key of spec %s has one version only.", k.Current().Version, k.Spec)
+	case rotates && k.Current().Vault == nil:
+		return kms.Errorf(kms.CodeIncorrectKeyMaterial, "The key was rotated here, and takes no newer version from Vault.")
 	case len(k.Materials) >= kms.MaxMovedVersions:
 		return kms.Errorf(kms.CodeLimitExceeded, "The key has %d versions, which is the limit for keys from Vault.", kms.MaxMovedVersions)
+	}
+	if rotates {
+		if err := r.AllowKey(k, kms.OpRotateKeyOnDemand.Action, r.Key.Alias, nil); err != nil {
+			return err
+		}
 	}
 	if symmetric && m.Version > 1 {
 		m.Rotated, m.Rotation = m.Created, kms.RotationOnDemand
@@ -59,7 +67,7 @@ func placeMoved(r *gate.Request, k *catalog.Key, changed *kms.Key, m *kms.Materi
 	return nil
 }
 
-// madeHere reports whether material of a key that was moved comes from a later rotation. Nobody has a copy of it to import again.
+// madeHere reports whether material of a key that was moved comes from a later rotation.
 func madeHere(k *catalog.Key, id string) bool {
 	return k.Moved() && slices.ContainsFunc(k.Materials, func(m kms.Material) bool { return m.ID == id && m.Vault == nil })
 }

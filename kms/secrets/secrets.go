@@ -55,6 +55,10 @@ func takeName(r *gate.Request, member, name string) error {
 		!utf8.ValidString(name) || strings.ContainsFunc(name, func(c rune) bool { return !unicode.IsPrint(c) }) {
 		return kms.Errorf(kms.CodeValidation, "A secret's name is MOUNT/PATH, such as kv/shop/db: printable text, with no empty part and no part that is . or .. alone.")
 	}
+	switch strings.ToLower(parts[0]) {
+	case "sys", "auth", "transit", "identity", "cubbyhole":
+		return kms.Errorf(kms.CodeValidation, "%s/ means something else to Vault's clients: use another mount, such as kv/.", parts[0])
+	}
 	r.Note(member, name)
 	return nil
 }

@@ -46,10 +46,14 @@ func useKey(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, co
 	return kms.CheckState(kms.StatesUse, k.StateAt(r.LogNow()), k.ARN)
 }
 
-// keyFor chooses the key of a secret's next version. A secret leaves a key of the customer's only when the request names another.
+// keyFor chooses the key of a secret's next version. Naming one takes the right to the secret's settings: a mere writer must not get a value
+// out from under the key that its owner chose.
 func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error) {
 	ids := r.View.IDs()
 	if r.Key != (kms.KeyRef{}) {
+		if err := allow(r, kms.OpUpdateSecret, s.Name); err != nil {
+			return nil, err
+		}
 		if r.Key.Alias != "" {
 			c.Guard(r.View.Guard(ids.Alias(r.Scope, r.Key.Alias)))
 		}
@@ -63,9 +67,7 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil, kms.Errorf(kms.CodeInvalidState, "The key %s of %s is deleted: name a key for the next version.", id, s.Name)
 		}
-		if err != nil || k.Managed != defaultAlias {
-			return k, err
-		}
+		return k, err
 	}
 	mount, _, _ := strings.Cut(s.Name, "/")
 	c.Guard(r.View.Guard(ids.Alias(r.Scope, mountAliasPrefix+mount)))

@@ -37,13 +37,17 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	} {
 		w.refused(t, what, do, kms.OpImportKeyMaterial, q, kms.CodeIncorrectKeyMaterial)
 	}
-	do.must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
+	importer := w.hire(t, "importer", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:ImportKeyMaterial"}}`)
+	w.must(t, importer, kms.OpImportKeyMaterial, c.request(t, random(32), fromVault(1, "")))
+	_, err := w.Do(importer, kms.OpImportKeyMaterial, c.request(t, random(32), fromVault(4, "")))
+	want(t, "a rotation by import", err, kms.CodeAccessDenied)
 	c.bring(t, vaultMaterial, fromVault(3, ""))
 	w.pass(t, 92*24*time.Hour)
 	if do.describe(t, key).CurrentKeyMaterialID == id {
 		t.Error("it was not rotated")
 	}
-	w.refused(t, "the only copy", do, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key}, kms.CodeUnsupported)
+	w.refused(t, "the only copy", do, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: id}, kms.CodeUnsupported)
+	w.refused(t, "after a rotation here", do, kms.OpImportKeyMaterial, do.begin(t, key).request(t, random(32), fromVault(9, "")), kms.CodeIncorrectKeyMaterial)
 	if a := do.must(t, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: []byte(vaultHello)}).(*kms.DecryptAnswer); string(a.Plaintext) != "hello" || a.KeyMaterialID != id {
 		t.Errorf("%q with %s", []byte(a.Plaintext), a.KeyMaterialID)
 	}

@@ -83,6 +83,7 @@ func TestSecretRights(t *testing.T) {
 	do.must(t, kms.OpPutSecret, writing("db/own", key, 1))
 	db := w.hire(t, "db", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"arn:aws:kv:*:*:secret/db/*",
 		"Action":["kv:GetSecret","kv:PutSecret","kv:UpdateSecret","kv:ListSecrets"]}}`)
+	writer := w.hire(t, "writer", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kv:PutSecret"}}`)
 	keeper := w.hire(t, "keeper", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*","Action":"kms:*"}}`)
 	for _, row := range []struct {
 		who     servicetest.Credentials
@@ -101,6 +102,9 @@ func TestSecretRights(t *testing.T) {
 		{db, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/../other/1"}, kms.CodeValidation},
 		{db, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/own"}, kms.CodeAccessDenied},
 		{db, kms.OpPutSecret, writing("db/own", "", 2), kms.CodeAccessDenied},
+		{writer, kms.OpPutSecret, writing("db/1", "", 2), ""},
+		{writer, kms.OpPutSecret, writing("db/own", "alias/aws/kv", 2), kms.CodeAccessDenied},
+		{writer, kms.OpPutSecret, writing("sys/a", "", 1), kms.CodeValidation},
 		{keeper, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/own"}, kms.CodeAccessDenied},
 		{keeper, kms.OpPutSecret, writing("db/2", "", 1), kms.CodeAccessDenied},
 		{w.bob, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/1"}, kms.CodeNotFound},
@@ -118,7 +122,8 @@ func TestSecretsAndTheirKey(t *testing.T) {
 	do.must(t, kms.OpPutSecret, writing("db/1", "", 1))
 	do.must(t, kms.OpPutSecret, writing("db/2", "", 1))
 	key := w.make(t, w.alice, &kms.CreateKeyRequest{AliasName: "alias/kv/db"}).KeyID
-	do.must(t, kms.OpPutSecret, writing("db/1", "", 2))
+	do.must(t, kms.OpPutSecret, writing("db/1", key, 2))
+	do.must(t, kms.OpPutSecret, writing("db/2", "", 2)) // keeps its key, which its readers may use
 	do.must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
 	do.holds(t, "db/1", 2, 2)
 	do.must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})

@@ -117,7 +117,7 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 		v.create(keysutil.PolicyRequest{Name: "mac", KeyType: keysutil.KeyType_HMAC, KeySize: 64}, 1)}
 	before := v.names()
 	for _, way := range []string{"wrapped", "export", "backup"} {
-		v.run(t, true, "lockstep migrate vault --rsa-decrypt inbox --by "+way+" --prefix "+way, "shop.orders aes256-gcm96 3 moved, tested", "new ones are not convergent")
+		v.run(t, true, "lockstep migrate vault --rsa-sign rsa --rsa-decrypt inbox --by "+way+" --prefix "+way, "shop.orders aes256-gcm96 3 moved, tested", "new ones are not convergent")
 		for _, p := range encrypting {
 			for n := range p.LatestVersion {
 				decrypts(t, p, n+1, way+p.Name)
@@ -128,7 +128,8 @@ func TestEveryTypeByEveryWay(t *testing.T) {
 		}
 		verifies(t, signing[0], 1, way+"ec-v1")
 	}
-	v.run(t, true, "lockstep migrate vault rsa --prefix backup", "already here")
+	v.run(t, true, "lockstep migrate vault rsa --rsa-sign rsa --prefix backup", "already here")
+	v.run(t, false, "lockstep migrate vault rsa", "either signs or decrypts")
 	if after := v.names(); !slices.Equal(after, before) {
 		t.Errorf("Vault is left with %v", after)
 	}
@@ -150,7 +151,7 @@ func TestRunningAgain(t *testing.T) {
 	v.deny("")
 	v.run(t, true, "lockstep migrate vault", "2 already here, tested")
 	v.rotate(p)
-	v.run(t, true, "lockstep migrate vault --by backup --retired -o json", `"versions_moved": 2, "versions_present": 2`)
+	v.run(t, true, "lockstep migrate vault --by backup --retired -o json", `"versions_moved": 2, "versions_present": 2`, "which Vault refuses, can be used here")
 	p.MinDecryptionVersion, p.MinEncryptionVersion = 2, 2
 	check(p.Persist(ctx, &v.storage))
 
@@ -181,6 +182,24 @@ func TestReportOfWhatStays(t *testing.T) {
 		"transit/keys/locked/config exportable=true", "lack their nonce", "derived signing key", "type aes128-cmac", "alias/taken names another key", "every 720 hours")
 	decrypts(t, p, 1, "works")
 	verifies(t, p, 1, "works-hmac")
+}
+
+func TestKeysAreNotMixedUp(t *testing.T) {
+	v, other := newTransit(t), newTransit(t)
+	v.create(keysutil.PolicyRequest{Name: "twin"}, 2).MinDecryptionVersion = 2
+	other.create(keysutil.PolicyRequest{Name: "twin"}, 3).MinDecryptionVersion = 3
+	v.run(t, true, "lockstep migrate vault")
+	other.run(t, false, "lockstep migrate vault", "may be another key")
+	other.run(t, false, "lockstep migrate vault --by backup --retired", "other material as version 2")
+	v.run(t, true, "lockstep migrate vault --by backup --retired", "2 moved")
+	if got := here(t, "encrypt/twin", object{"plaintext": message}); got["key_version"] != 2.0 {
+		t.Errorf("it encrypts with %v", got)
+	}
+
+	p := v.create(keysutil.PolicyRequest{Name: "twin-hmac", KeyType: keysutil.KeyType_HMAC, KeySize: 32}, 1)
+	v.run(t, false, "lockstep migrate vault --by export --hmac", "would take the name of Vault's key twin-hmac")
+	verifies(t, p, 1, "twin-hmac")
+	v.run(t, true, "lockstep migrate vault twin --by export --hmac --prefix own-")
 }
 
 func TestFiles(t *testing.T) {

@@ -24,9 +24,9 @@ const (
 
 // vaultOptions are the flags of 'migrate vault'.
 type vaultOptions struct {
-	addr, mount, by, prefix string
-	files, rsaDecrypt       []string
-	hmac, retired, dryRun   bool
+	addr, mount, by, prefix    string
+	files, rsaSign, rsaDecrypt []string
+	hmac, retired, dryRun      bool
 }
 
 // vaultReport is what became of every key.
@@ -87,7 +87,8 @@ missing and replaces nothing. The exit status is 1 if a key could not be moved.`
 	f.StringVar(&o.by, "by", vaultByWrapping, "`way`: wrapped, export, backup")
 	f.StringArrayVar(&o.files, "file", nil, "a saved backup or export (`file`); repeatable")
 	f.StringVar(&o.prefix, "prefix", "", "put this `text` before each name")
-	f.StringSliceVar(&o.rsaDecrypt, "rsa-decrypt", nil, "`names` of RSA keys that decrypt; others sign")
+	f.StringSliceVar(&o.rsaDecrypt, "rsa-decrypt", nil, "`names` of RSA keys that are to decrypt")
+	f.StringSliceVar(&o.rsaSign, "rsa-sign", nil, "`names` of RSA keys that are to sign")
 	f.BoolVar(&o.hmac, "hmac", false, "also copy each key's HMAC key, as NAME-hmac")
 	f.BoolVar(&o.retired, "retired", false, "also copy versions below min_decryption_version")
 	f.BoolVar(&o.dryRun, "dry-run", false, "report only; export and change nothing")
@@ -120,6 +121,7 @@ func (a commands) migrateVault(ctx context.Context, o vaultOptions, names []stri
 			return err
 		}
 	}
+	m.chosen = names
 	var report vaultReport
 	failed := 0
 	for i, name := range names {
@@ -171,7 +173,10 @@ func (r *vaultReport) print(w io.Writer, o vaultOptions) {
 		}
 	}
 	fmt.Fprintln(w, "\nNot copied:")
-	vaultBullet(w, "Vault's policies, tokens and KV entries.")
+	vaultBullet(w, "Vault's policies, tokens, namespaces and KV entries.")
+	if o.mount != "transit" || o.prefix != "" {
+		vaultBullet(w, "The keys' paths. Clients find them at the mount transit, as "+o.prefix+"NAME.")
+	}
 	if !o.hmac {
 		vaultBullet(w, "The HMAC key that Vault keeps beside each key. If applications call transit/hmac with a key whose type is not hmac, see --hmac.")
 	}

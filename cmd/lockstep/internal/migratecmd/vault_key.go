@@ -21,6 +21,7 @@ type vaultKey struct {
 	AllowsBackup      bool   `json:"allow_plaintext_backup"`
 	Latest            int    `json:"latest_version"`
 	MinDecryption     int    `json:"min_decryption_version"`
+	MinEncryption     int    `json:"min_encryption_version"`
 	MinAvailable      int    `json:"min_available_version"`
 	RotateSeconds     int64  `json:"auto_rotate_period"`
 	Size              int    `json:"key_size"` // of the type hmac, in bytes
@@ -91,8 +92,14 @@ func (k *vaultKey) differences(o *vaultOutcome, alias string, first int, usage k
 	if first > k.first(true) {
 		o.note("Versions below %d are retired in Vault (min_decryption_version) and stay there. A backup with --retired brings them.", first)
 	}
+	if first < k.MinDecryption {
+		o.note("Versions below %d, which Vault refuses, can be used here. Setting min_decryption_version here retires those of a symmetric key again.", k.MinDecryption)
+	}
+	if first < k.MinEncryption {
+		o.note("min_encryption_version=%d is not copied: callers can ask for an older version.", k.MinEncryption)
+	}
 	if !k.symmetric() && first < k.Latest {
-		o.note("Such a key has one version here. %s is version %d; each older version N is the key %[1]s-vN.", alias, k.Latest)
+		o.note("Such a key has one version here. %s is version %d; each older version N is the key %[1]s-vN, which clients have to name.", alias, k.Latest)
 	}
 	if k.Convergent {
 		o.note("Old ciphertexts decrypt, but new ones are not convergent: a search for equal ciphertexts will miss them.")
@@ -106,7 +113,7 @@ func (k *vaultKey) differences(o *vaultOutcome, alias string, first int, usage k
 	case k.Type == vaultHMAC:
 		o.note("It works with sha2-256 only.")
 	case k.rsa() && usage == kms.SignVerify:
-		o.note("It signs but does not decrypt. For ciphertexts, copy it with --rsa-decrypt %s (and a --prefix, once this name is taken).", k.Name)
+		o.note("It signs but does not decrypt. For ciphertexts, copy it with --rsa-decrypt %s and a --prefix.", k.Name)
 	case k.rsa():
 		o.note("It decrypts with OAEP, not PKCS #1 v1.5, and does not sign.")
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
@@ -21,6 +22,7 @@ type vaultMove struct {
 	here   *client.Client
 	server *vaultServer         // nil with files
 	saved  map[string]*vaultKey // what the files have
+	chosen []string             // the names of this run
 }
 
 // vaultTarget is a key here, and the versions that go into it.
@@ -39,6 +41,8 @@ func (m *vaultMove) run(ctx context.Context, name string) vaultOutcome {
 	switch err := m.move(ctx, &o); {
 	case err != nil:
 		o.Result, o.Error = "failed", cli.OneLine(err)
+	case o.Moved == 0 && m.dryRun:
+		o.Result = "here, not compared"
 	case o.Moved == 0:
 		o.Result = "already here"
 	case m.dryRun:
@@ -58,6 +62,9 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 	if err := k.movable(k.first(m.retired)); err != nil {
 		return err
 	}
+	if k.rsa() && slices.Contains(m.rsaSign, k.Name) == slices.Contains(m.rsaDecrypt, k.Name) {
+		return fmt.Errorf("an RSA key here either signs or decrypts: choose with --rsa-sign %s or --rsa-decrypt %[1]s", k.Name)
+	}
 	if m.server != nil {
 		defer k.wipe()
 		if err := m.fetch(ctx, k); err != nil {
@@ -67,6 +74,12 @@ func (m *vaultMove) move(ctx context.Context, o *vaultOutcome) error {
 	targets, err := m.plan(k)
 	if err != nil {
 		return err
+	}
+	for _, t := range targets[1:] { // the clients of a key with such a name would get the wrong one
+		name := k.Name + strings.TrimPrefix(t.alias, targets[0].alias)
+		if _, err := m.describe(ctx, name); err == nil && (m.prefix == "" || slices.Contains(m.chosen, name)) {
+			return fmt.Errorf("a part of it would take the name of Vault's key %s. Copy it alone, with a --prefix of its own", name)
+		}
 	}
 	for _, t := range targets {
 		if err := m.fill(ctx, k, t, o); err != nil {
@@ -158,32 +171,35 @@ func (t vaultTarget) apart() (all []vaultTarget) {
 	return all
 }
 
-// find returns the id of a target's key, or "" if there is none yet, and how many imported versions it has.
-func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, versions int, err error) {
+// find returns the id of a target's key, or "" if there is none yet, and which of the target's versions it has.
+func (m *vaultMove) find(ctx context.Context, t vaultTarget) (id string, versions []int, err error) {
 	a, err := m.here.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: t.alias})
 	switch {
 	case kms.CodeOf(err) == kms.CodeNotFound:
-		return "", 0, nil
+		return "", nil, nil
 	case err != nil:
-		return "", 0, err
+		return "", nil, err
 	case a.Key.Origin != kms.OriginExternal || a.Key.KeySpec != t.spec || a.Key.KeyUsage != t.usage:
-		return "", 0, fmt.Errorf("%s names another key here (%s, %s, origin %s). %s", t.alias, a.Key.KeySpec, a.Key.KeyUsage, a.Key.Origin, vaultOtherName)
+		return "", nil, fmt.Errorf("%s names another key here (%s, %s, origin %s). %s", t.alias, a.Key.KeySpec, a.Key.KeyUsage, a.Key.Origin, vaultOtherName)
 	case t.spec != kms.SymmetricDefault && a.Key.KeyState == kms.StatePendingImport:
-		return a.Key.KeyID, 0, nil
+		return a.Key.KeyID, nil, nil
 	case t.spec != kms.SymmetricDefault:
-		return a.Key.KeyID, 1, nil
+		return a.Key.KeyID, []int{t.last}, nil
 	}
 	all, err := m.here.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: a.Key.KeyID, IncludeKeyMaterial: "ALL_KEY_MATERIAL", Limit: 1000})
 	if err != nil {
-		return "", 0, err
+		return "", nil, err
 	}
 	for n := t.first; n <= t.last; n++ {
 		described := vaultDescription(n)
 		if slices.ContainsFunc(all.Rotations, func(e kms.RotationEntry) bool {
-			return e.KeyMaterialDescription == described && e.ImportState == "IMPORTED"
+			return e.KeyMaterialDescription == described
 		}) {
-			versions++
+			versions = append(versions, n)
 		}
+	}
+	if len(all.Rotations) > 0 && versions == nil {
+		return "", nil, fmt.Errorf("%s has none of these versions, so it may be another key. %s", t.alias, vaultOtherName)
 	}
 	return a.Key.KeyID, versions, nil
 }
@@ -208,17 +224,28 @@ func (m *vaultMove) fill(ctx context.Context, k *vaultKey, t vaultTarget, o *vau
 		id = a.Key.KeyID
 	}
 	if !m.dryRun {
-		if err := m.importVersions(ctx, k, t, id, o); err != nil {
+		if err := m.importVersions(ctx, k, t, id, present, o); err != nil {
 			return err
 		}
 	}
-	o.Present += present
-	o.Moved += t.last - t.first + 1 - present
+	o.Present += len(present)
+	o.Moved += t.last - t.first + 1 - len(present)
 	return nil
 }
 
-// importVersions begins with the oldest, so that another key of the same name is found out before anything is added to it.
-func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarget, id string, o *vaultOutcome) error {
+// order begins with the versions that are present, so that another key of the same name is found out before anything is added to it. The
+// newest comes next, so that an interrupted run does not leave an old one encrypting.
+func (t vaultTarget) order(present []int) []int {
+	all := slices.Clone(present)
+	for n := t.last; n >= t.first; n-- {
+		if !slices.Contains(present, n) {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarget, id string, present []int, o *vaultOutcome) error {
 	p, err := m.here.GetParametersForImport(ctx, &kms.GetParametersForImportRequest{KeyID: id, WrappingAlgorithm: kms.WrapRSAAESSHA256, WrappingKeySpec: kms.RSA3072})
 	if err != nil {
 		return err
@@ -229,7 +256,7 @@ func (m *vaultMove) importVersions(ctx context.Context, k *vaultKey, t vaultTarg
 			return fmt.Errorf("%w. If this Vault has no wrapped export, use --by export", err)
 		}
 	}
-	for n := t.first; n <= t.last; n++ {
+	for _, n := range t.order(present) {
 		q := &kms.ImportKeyMaterialRequest{KeyID: id, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped[n],
 			ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: vaultDescription(n), Vault: &kms.VaultImport{Version: n}}
 		if t.spec == kms.SymmetricDefault {
