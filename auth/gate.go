@@ -37,6 +37,7 @@ const (
 	ReasonUnreadable  = "the key policy cannot be read"
 	ReasonNotOneself  = "only a user or root that is in no session may ask for a session of its own"
 	ReasonOwnSession  = "a user's or root's own session may not act on identities, nor ask for sessions but of roles"
+	ReasonConsole     = "a session of the console counts at no other door"
 )
 
 // Decision is the gate's verdict.
@@ -87,7 +88,7 @@ func (d *Decision) PolicyID() string {
 //     gives nothing that they do not have.
 //   - A session that a user or root got so calls nothing of IAM, and of STS only what asks for roles.
 //     https://docs.aws.amazon.com/STS/latest/APIReference/API_GetSessionToken.html
-//     One that was made by signing in to the console may, at the console and nowhere else.
+//     One that was made by signing in to the console may, but counts at no other door.
 //   - lockstep:* actions, which are all that acts on the cluster and what lets LookupEvents see other accounts, are for the
 //     operator account only.
 //   - Everything else, and within the operator account those too, is as the policies say, see policy.Evaluate.
@@ -116,9 +117,11 @@ func Decide(q *Query) Decision {
 	own := strings.EqualFold(service, "lockstep") // policies compare actions without case
 	readsAudit := op == kms.OpLookupEvents && strings.EqualFold(action, kms.ActionReadAudit)
 	switch {
+	case p.Session != nil && p.Session.Issuer == kms.ConsoleDoor && q.Door != kms.ConsoleDoor:
+		d.Reason = ReasonConsole
 	case op == kms.OpGetSessionToken:
 		d.Reason = ReasonNotOneself
-	case p.Session != nil && p.Session.OfKey != "" && beyondOwnSession(service, action) && !(q.Door == kms.ConsoleDoor && p.Session.Issuer == kms.ConsoleDoor):
+	case p.Session != nil && p.Session.OfKey != "" && beyondOwnSession(service, action) && p.Session.Issuer != kms.ConsoleDoor:
 		d.Reason = ReasonOwnSession
 	case own != (op.Resource == kms.ResourceCluster) && !readsAudit:
 		d.Reason = ReasonNoRule

@@ -64,11 +64,11 @@ func (w *Watch) read(at time.Time) *Sample {
 	return s
 }
 
-// callsOf leaves the console out: who looks at a quiet cluster would see little but their own looking.
+// callsOf leaves out the console's successes: who looks at a quiet cluster would see little but their own looking.
 func callsOf(s *Sample) calls {
 	c := calls{Took: map[float64]float64{}}
 	s.Each("lockstep_requests_total", func(m *dto.Metric) {
-		if Label(m, "door") == kms.ConsoleDoor {
+		if Label(m, "door") == kms.ConsoleDoor && Label(m, "outcome") == "ok" {
 			return
 		}
 		c.All += Number(m)
@@ -81,7 +81,7 @@ func callsOf(s *Sample) calls {
 		}
 	})
 	s.Each("lockstep_request_duration_seconds", func(m *dto.Metric) {
-		if Label(m, "door") == kms.ConsoleDoor {
+		if Label(m, "door") == kms.ConsoleDoor && Label(m, "outcome") == "ok" {
 			return
 		}
 		c.Took[math.Inf(1)] += float64(m.GetHistogram().GetSampleCount()) // only the text format has this bucket

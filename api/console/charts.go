@@ -67,7 +67,7 @@ func hourCharts(minutes []kms.Minute) []chart {
 }
 
 func usesChart(days []kms.DayUses, now time.Time) chart {
-	c := chart{Title: "Uses by day", Caption: fmt.Sprintf("in the last %d days", kms.CountedDays), To: "today (UTC)"}
+	c := chart{Title: "Uses by day", Caption: fmt.Sprintf("counted in the last %d days", kms.CountedDays), To: "today (UTC)"}
 	var all int64
 	for ago := kms.CountedDays - 1; ago >= 0; ago-- {
 		day, uses := now.UTC().AddDate(0, 0, -ago), int64(0)

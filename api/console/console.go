@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -56,6 +57,9 @@ var pages = []page{
 	{"/ui/trail/{event}", "record", "Trail", showRecord, nil},
 	{homePath, "problem", "", showNothing, nil},
 }
+
+// pageNames are the parameters that say which thing a page is about.
+var pageNames = []string{"of", "name", "policy", "kind", "arn", "region", "again"}
 
 // Service is what the door calls; *service.Service is one.
 type Service interface {
@@ -119,6 +123,10 @@ func (d *Door) serve(p page, w http.ResponseWriter, q *http.Request) {
 	v := &visit{door: d, w: w, q: q, template: p.template, Section: p.section, Health: d.Node.Health(), Data: map[string]any{}}
 	if err := v.run(p); err != nil {
 		v.template, v.Problem = "problem", kms.AsError(err)
+		v.Data["Unwell"] = v.Problem.Code.Class() == kms.ClassUnavailable
+		if v.posted() {
+			v.Data["Draft"] = v.Text("document")
+		}
 	}
 	if v.next != "" {
 		http.Redirect(w, q, v.next, http.StatusSeeOther)
@@ -171,7 +179,12 @@ func (v *visit) read(p page) error {
 	if err != nil {
 		return err
 	}
-	fields := string(body.Bytes) + "&" + v.q.URL.RawQuery
+	fields := v.q.URL.RawQuery
+	if v.posted() { // anybody can write a link, so it may name the page but never say what a form does
+		query := v.q.URL.Query()
+		maps.DeleteFunc(query, func(name string, _ []string) bool { return !slices.Contains(pageNames, name) })
+		fields = string(body.Bytes) + "&" + query.Encode()
+	}
 	plain, _ := url.QueryUnescape(fields) // ParseQuery has the same error
 	form, err := url.ParseQuery(fields)
 	if err != nil || !utf8.ValidString(plain) {

@@ -21,6 +21,7 @@ var (
 	sessionCookie = cookie{"__Host-lockstep-session", time.Hour, http.SameSiteStrictMode}
 	loginCookie   = cookie{"__Host-lockstep-login", 10 * time.Minute, http.SameSiteLaxMode} // has to come back from the identity provider
 	startCookie   = cookie{"__Host-lockstep-start", 4 * time.Hour, http.SameSiteStrictMode}
+	ticketCookie  = cookie{"__Host-lockstep-ticket", 4 * time.Hour, http.SameSiteStrictMode} // good for making shares once
 	noteCookie    = cookie{"__Host-lockstep-note", time.Minute, http.SameSiteStrictMode}
 )
 
@@ -58,10 +59,14 @@ func unpack(text string, into any) bool {
 type note struct {
 	Text string
 	Bad  bool
+	Same []same // of the change that was made
 }
 
 func (v *visit) lead(next string, n note) {
 	n.Text = fmt.Sprintf("%.450s", n.Text)
+	if len(pack(n)) > maxCookie { // a long policy, which the editor offers anyway
+		n.Same = nil
+	}
 	noteCookie.set(v, pack(n))
 	v.next = next
 }

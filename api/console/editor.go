@@ -116,7 +116,11 @@ func savePolicy(v *visit) error {
 		return kms.Errorf(kms.CodeValidation, "Give it a name.")
 	}
 	if s.read != nil {
-		if now, err := s.stored(v); err == nil && digest(now) != v.Field("was") && now != v.Text("document") {
+		now, err := s.stored(v)
+		if err != nil && kms.CodeOf(err).Class() != kms.ClassNotFound {
+			return err
+		}
+		if err == nil && digest(now) != v.Field("was") && now != v.Text("document") {
 			v.form.Set("was", digest(now))
 			v.Data["Other"] = now
 			return kms.Errorf(kms.CodeInvalidState, "Nothing was saved: this would replace a document that you have not seen. It is shown below. Save again to replace it.")

@@ -34,6 +34,7 @@ func (v *visit) render() {
 	// A note is for the page that a person sees, not for one that a script fetches meanwhile.
 	if v.q.Header.Get("Sec-Fetch-Dest") != "empty" && unpack(noteCookie.get(v), &v.Note) {
 		noteCookie.set(v, "")
+		v.Same = append(v.Note.Same, v.Same...)
 	}
 	code := http.StatusOK
 	if v.Problem != nil {

@@ -43,6 +43,16 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpListGrants:           "grant list {KeyID}",
 		kms.OpGetKeyPolicy:         "key policy get {KeyID}",
 		kms.OpPutKeyPolicy:         "key policy put {KeyID} <{Policy}",
+		kms.OpEnableKey:            "key enable {KeyID}",
+		kms.OpCancelKeyDeletion:    "key cancel-deletion {KeyID}",
+		kms.OpEnableKeyRotation:    "key rotation enable {KeyID} --period {RotationPeriodInDays}",
+		kms.OpDisableKeyRotation:   "key rotation disable {KeyID}",
+		kms.OpUpdateKeyDescription: "key update-description {KeyID} {Description}",
+		kms.OpCreateAlias:          "alias create {AliasName} {TargetKeyID}",
+		kms.OpDeleteAlias:          "alias delete {AliasName}",
+		kms.OpTagResource:          "key tags add {KeyID} {Tags}",
+		kms.OpUntagResource:        "key tags remove {KeyID} {TagKeys}",
+		kms.OpRevokeGrant:          "grant revoke {KeyID} {GrantID}",
 
 		kms.OpEncrypt:     "encrypt {KeyID} --algorithm {EncryptionAlgorithm} --context {EncryptionContext} <{Plaintext}",
 		kms.OpDecrypt:     "decrypt {CiphertextBlob} --key {KeyID} --algorithm {EncryptionAlgorithm} --context {EncryptionContext}",
@@ -64,21 +74,32 @@ var commands = func() map[*kms.Operation]string {
 		kms.OpListPolicyVersions:      "policy version list {PolicyARN}",
 		kms.OpGetPolicyVersion:        "policy version get {PolicyARN} {VersionID}",
 		kms.OpCreatePolicyVersion:     "policy version create {PolicyARN} --set-default <{PolicyDocument}",
+		kms.OpSetDefaultPolicyVersion: "policy version set-default {PolicyARN} {VersionID}",
+		kms.OpDeletePolicyVersion:     "policy version delete {PolicyARN} {VersionID}",
+		kms.OpCreateUser:              "user create {Name}",
+		kms.OpCreateGroup:             "group create {Name}",
+		kms.OpAddUserToGroup:          "group add-user {Name} {UserName}",
+		kms.OpRemoveUserFromGroup:     "group remove-user {Name} {UserName}",
+		kms.OpUpdateAccessKey:         "access-key {Status} {Name} {AccessKeyID}",
 	}
 	for noun, kind := range identityKinds {
 		get, _ := getIdentity(noun, "", "")
 		all[get], all[kind.list] = noun+" get {Name}", noun+" list"
 		all[kind.attached], all[kind.inline] = noun+" policy attached {Name}", noun+" policy list {Name}"
 		all[kind.putInline] = noun + " policy put {Name} {PolicyName} <{PolicyDocument}"
+		all[kind.deleteInline] = noun + " policy delete {Name} {PolicyName}"
+		all[kind.attach], all[kind.detach] = noun+" policy attach {Name} {PolicyARN}", noun+" policy detach {Name} {PolicyARN}"
 	}
 	return all
 }()
 
-// routes has the last route of each operation: of Decrypt, that is the one with a key.
+// routes has the first route of each operation, and of Decrypt the one with a key.
 var routes = sync.OnceValue(func() map[*kms.Operation]wire.Route {
 	all := map[*kms.Operation]wire.Route{}
 	for _, r := range wire.Routes() {
-		all[r.Operation] = r
+		if _, has := all[r.Operation]; !has || r.Path == "/v1/keys/{key}/decrypt" {
+			all[r.Operation] = r
+		}
 	}
 	return all
 })
@@ -129,6 +150,10 @@ func texts(field reflect.Value) (all []string) {
 	switch value := reflect.Indirect(field).Interface().(type) {
 	case kms.Sensitive: // the text that the visitor typed into this page
 		return []string{string(value)}
+	case kms.AccessKeyStatus:
+		return []string{map[kms.AccessKeyStatus]string{kms.AccessKeyActive: "activate", kms.AccessKeyInactive: "deactivate"}[value]}
+	case []string:
+		return value
 	case []byte:
 		return []string{base64.StdEncoding.EncodeToString(value)}
 	case map[string]string:
@@ -152,7 +177,7 @@ func (v *visit) restCall(route wire.Route, request any) string {
 	if fields := reflect.Indirect(reflect.ValueOf(request)); fields.Kind() == reflect.Struct {
 		for field, value := range fields.Fields() {
 			if name := field.Tag.Get("path"); name != "" {
-				address = strings.Replace(address, "{"+name+"}", url.PathEscape(value.String()), 1)
+				address = strings.Replace(address, "{"+name+"}", url.PathEscape(strings.TrimPrefix(value.String(), route.NamePrefix)), 1)
 			} else if name := field.Tag.Get("query"); name != "" {
 				query = append(query, name, strings.Join(texts(value), ","))
 			}

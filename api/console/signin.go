@@ -27,6 +27,9 @@ func (v *visit) ready() bool {
 
 // admit finds out who visits. Where that is nobody, the visit becomes one of the sign-in page.
 func (v *visit) admit() (err error) {
+	if v.posted() && v.Health.Sealed {
+		return kms.Errorf(kms.CodeSealed, "This node is sealed, so nothing was changed.")
+	}
 	if !v.ready() {
 		return nil
 	}

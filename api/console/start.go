@@ -46,10 +46,11 @@ func nextKey(key []byte) []byte {
 func showStart(v *visit) error {
 	if v.Health.Initialized && (v.Field("again") == "" || !v.Health.Sealed) && v.Problem == nil {
 		v.next = homePath
+		return nil
 	}
-	if startCookie.get(v) == "" {
-		startCookie.set(v, "ready") // start looks whether it comes back
-	}
+	ticket := rand.Text()
+	ticketCookie.set(v, ticket)
+	v.Data["Ticket"] = ticket
 	v.Data["Local"], v.Data["Most"] = v.caller().Loopback, maxShares
 	v.offerSystem(wire.Init, "operator init --shares 5 --threshold 3", map[string]int{"shares": 5, "threshold": 3})
 	return nil
@@ -69,8 +70,8 @@ func makeShares(v *visit) error {
 	r := &sys.InitRequest{InitToken: kms.SensitiveString(v.Field("token")), Again: v.Field("again") != ""}
 	r.Shares, _ = strconv.Atoi(v.Field("shares")) // the node refuses 0
 	r.Threshold, _ = strconv.Atoi(v.Field("threshold"))
-	if startCookie.get(v) == "" {
-		v.Problem = kms.Errorf(kms.CodeInvalidRequest, "This browser does not keep the console's cookies, so it could not show the shares. Allow cookies and use HTTPS, or run 'lockstep operator init'.")
+	if ticket := ticketCookie.get(v); ticket == "" || ticket != v.Field("ticket") {
+		v.Problem = kms.Errorf(kms.CodeInvalidRequest, "Nothing was made: this form was sent before, or this browser does not keep cookies, without which it cannot show the shares.")
 		return nil // a note would need a cookie
 	}
 	a, err := system(v, func(ctx context.Context, who sys.Caller) (*sys.InitAnswer, error) {
@@ -79,6 +80,7 @@ func makeShares(v *visit) error {
 	if err != nil {
 		return err
 	}
+	ticketCookie.set(v, "")
 	c := ceremony{Key: make([]byte, aead.KeySize), Threshold: r.Threshold, AccessKeyID: a.AccessKeyID}
 	rand.Read(c.Key)
 	for _, share := range a.Shares {
@@ -124,7 +126,10 @@ func handOut(v *visit) error {
 
 func showProof(v *visit) error {
 	var c ceremony
-	if !unpack(startCookie.get(v), &c) {
+	if !unpack(startCookie.get(v), &c) || !v.Health.Sealed {
+		if startCookie.get(v) != "" { // a link from elsewhere comes without it, and must not remove it
+			startCookie.set(v, "")
+		}
 		v.next = homePath
 	}
 	v.Data["Ceremony"] = c
@@ -152,8 +157,13 @@ func prove(v *visit) error {
 	case c.Shares[i].Proven:
 		return v.leadBack(provePath, kms.Errorf(kms.CodeShareDuplicate, "Share %d is proven already. Ask the next holder.", i+1))
 	case missing <= c.Threshold:
-		if _, err := v.giveShare(); err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
+		a, err := v.giveShare()
+		if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
 			return v.leadBack(provePath, err)
+		}
+		if missing == 1 && (a == nil || a.Sealed && !a.Opening) {
+			startCookie.set(v, "")
+			return v.leadBack(unsealPath, kms.Errorf(kms.CodeSealed, "Every share is proven, but the cluster is still sealed: it forgets shares after 15 minutes, and at a restart. Keep the holders here, and give them again."))
 		}
 	}
 	if missing == 1 {

@@ -109,7 +109,7 @@ func lookUp(v *visit, r *kms.LookupEventsRequest, all bool) (*records, error) {
 			}
 		}
 		found.SilentNodes, found.NextMarker, r.Marker = max(found.SilentNodes, a.SilentNodes), a.NextMarker, a.NextMarker
-		if r.Marker == "" || len(found.Records) >= trailRows/2 || v.q.Header.Get("Sec-Fetch-Dest") == "empty" { // the live tail has the older ones
+		if r.Marker == "" || a.SilentNodes > 0 || len(found.Records) >= trailRows/2 || v.q.Header.Get("Sec-Fetch-Dest") == "empty" { // the live tail has the older ones
 			break
 		}
 	}

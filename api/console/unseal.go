@@ -36,7 +36,10 @@ func showUnseal(v *visit) error {
 	if !v.Health.Initialized {
 		v.next = startPath
 	}
-	v.Data["Seal"], v.Data["Starting"] = v.door.Node.SealStatus(), startCookie.get(v) != ""
+	if v.starting() {
+		v.next = provePath
+	}
+	v.Data["Seal"] = v.door.Node.SealStatus()
 	v.offerUnseal()
 	return nil
 }
@@ -51,7 +54,15 @@ func (v *visit) giveShare() (*sys.UnsealAnswer, error) {
 	})
 }
 
+// starting reports whether this browser is in the middle of a first start, which unsealing would end before all shares are proven.
+func (v *visit) starting() bool {
+	return v.Health.Initialized && v.Health.Sealed && startCookie.get(v) != ""
+}
+
 func unseal(v *visit) error {
+	if v.starting() {
+		return prove(v)
+	}
 	switch a, err := v.giveShare(); {
 	case err != nil:
 		return v.leadBack(unsealPath, err)

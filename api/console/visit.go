@@ -144,7 +144,8 @@ func (v *visit) change(op *kms.Operation, request any, next, done string) error 
 	if _, err := v.do(op, request); err != nil {
 		return err
 	}
-	v.lead(next, note{Text: done})
+	v.offer(op, request)
+	v.lead(next, note{Text: done, Same: v.Same})
 	return nil
 }
 

@@ -36,7 +36,7 @@ const (
 )
 
 func sessionUses(all map[*kms.Operation]*gate.Use) {
-	l := &logins{gate.NewTurns(64, 8), gate.NewTurns(64, 8)}
+	l := &logins{gate.NewTurns(64, 8), gate.NewTurns(64, 4)}
 	all[kms.OpAssumeRole] = gate.Reading(gate.Unchecked, assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
 	all[kms.OpAssumeRoleWithWebIdentity] = gate.Reading(gate.Unchecked, l.assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
 	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Reading(gate.Unchecked, l.finishSignIn, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements)))

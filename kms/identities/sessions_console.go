@@ -24,10 +24,10 @@ func (l *logins) atConsoleProvider(r *gate.Request, role string, ask func(p *oid
 	if len(tagged) != 1 || r.OIDC == nil {
 		return kms.Errorf(kms.CodeInvalidIdentityToken, "This account has no identity provider for the console. Its administrator gives exactly one provider the tag %s, with one of its client ids as the value.", kms.ConsoleTag)
 	}
-	if !l.browsers.Enter(account) {
+	if !l.browsers.Enter(r.Call.Source) { // not by account, which one stranger could keep busy
 		return kms.Errorf(kms.CodeThrottled, "The node is signing in as many people as it may; try again later.").RetryIn(time.Second)
 	}
-	defer l.browsers.Leave(account)
+	defer l.browsers.Leave(r.Call.Source)
 	if err := ask(oidcProvider(&tagged[0].Provider), tagged[0].Tags[kms.ConsoleTag]); err != nil {
 		return because(kms.Errorf(kms.CodeIssuerUnreachable, "The identity provider cannot be reached, or refuses the console, which must be a public client with PKCE there. Try again; the node's log has the reason."), "%v", err)
 	}

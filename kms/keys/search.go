@@ -32,6 +32,7 @@ func checkSearchKeys(_ *gate.Request, q *kms.SearchKeysRequest) error {
 }
 
 // searchKeys neither shows nor finds a key by anything that DescribeKey, ListAliases and ListResourceTags would not show the caller.
+// Words are matched before policies are asked, so the time that it takes, and a page that ends early, can hint at hidden keys that match.
 func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err

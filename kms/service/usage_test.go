@@ -153,6 +153,7 @@ func TestReEncryptionUsesBothKeys(t *testing.T) {
 // What is remembered is written in batches of 16 keys, each change once, and lives on in new nodes.
 func TestWriteUsage(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
+	w.TakeLevel() // from which on counts are stored too
 	keys := make([]string, 40)
 	for i := range keys {
 		keys[i] = w.CreateKey(w.alice)

@@ -105,4 +105,7 @@ addEventListener("pagehide", () => {
   for (const field of document.querySelectorAll("[type=password]")) field.value = "";
 });
 
+// The form that made the shares had the init token: it does not stay in the history.
+if (document.querySelector("[name=show][value='0']")) history.replaceState(null, "", location.pathname);
+
 localize(document);

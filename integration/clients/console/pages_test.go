@@ -74,7 +74,7 @@ func TestEveryPage(t *testing.T) {
 
 	b.click("Keys")
 	b.click("alias/orders")
-	page("key", "Rotated", "Next rotation", "Encrypt by root", "1 in the last 30 days")
+	page("key", "Rotated", "Next rotation", "Encrypt by root", "1 counted in the last 30 days")
 	b.press("Rotate")
 	b.look("confirm")
 	b.click("Yes, do it")

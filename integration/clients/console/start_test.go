@@ -88,6 +88,14 @@ func TestFirstStartAndFailures(t *testing.T) {
 	}
 	b.until(`document.cookie == "" && localStorage.length + sessionStorage.length == 0`)
 
+	c.Script(t, "lockstep operator seal --cluster")
+	b.visit(c.Nodes[0] + "/ui/keys")
+	give("Give", "nonsense", "This is not a key share")
+	give("Give", secrets[2], "1 of 2 given")
+	b.look("unseal")
+	give("Give", secrets[0], "Sign out")
+	c.AwaitLeader(t, 0, 1, 2)
+
 	// The node that made a session dies, and the others take it.
 	b.click("Sign out")
 	b.signIn(c.Nodes[0], id, secrets[3])
@@ -105,16 +113,10 @@ func TestFirstStartAndFailures(t *testing.T) {
 	c.Restart(t, 0)
 	b.visit(c.Nodes[1] + "/ui/cluster")
 	b.sees("node-0 is sealed", "give them here")
-	b.visit(c.Nodes[0] + "/ui/keys")
-	give("Give", "nonsense", "This is not a key share")
-	give("Give", secrets[2], "1 of 2 given")
-	b.look("unseal")
-	give("Give", secrets[0], "Sign out")
 
-	c.AwaitLeader(t, 0)
-	c.Kill(t, 1)
+	c.Kill(t, 0)
 	c.Kill(t, 2)
-	b.visit(c.Nodes[0] + "/ui/cluster")
+	b.visit(c.Nodes[1] + "/ui/cluster")
 	b.sees("cannot reach a majority", "node-2 does not answer")
 	b.look("cluster-alone")
 }
