@@ -95,7 +95,7 @@ func TestEveryDoorIsWalked(t *testing.T) {
 			t.Fatal(err)
 		}
 		pkg := filepath.Base(filepath.Dir(file))
-		if bytes.Contains(source, []byte("\ntype Door struct {")) && pkg != "sys" && !bytes.Contains(walks, []byte(`/api/`+pkg+`"`)) { // sys has no operations
+		if bytes.Contains(source, []byte("\ntype Door struct {")) && pkg != "sys" && pkg != "console" && !bytes.Contains(walks, []byte(`/api/`+pkg+`"`)) { // sys has no operations; the console has pages, which its own tests walk
 			t.Errorf("doors_test.go does not know the door api/%s: open it in newFront, and say in ways what it serves", pkg)
 		}
 	}
