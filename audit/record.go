@@ -515,3 +515,24 @@ func appendUUID(b []byte, id [16]byte) []byte {
 	b = append(b, '-')
 	return hex.AppendEncode(b, id[10:16])
 }
+
+// Texts are pairs of names and values, without those that are empty; nil when all are.
+func Texts(namesAndValues ...string) (all []Pair) {
+	for i := 0; i < len(namesAndValues); i += 2 {
+		if value := namesAndValues[i+1]; value != "" {
+			all = append(all, Pair{Key: namesAndValues[i], Value: value})
+		}
+	}
+	return all
+}
+
+// Stamp is a time as audit records have it.
+func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// AppendList adds an array of words under a name, unless it is empty.
+func AppendList[T ~string](all []Pair, key string, words []T) []Pair {
+	if len(words) == 0 {
+		return all
+	}
+	return append(all, List(key, words))
+}

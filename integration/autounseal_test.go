@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -33,13 +33,13 @@ func TestAutoUnseal(t *testing.T) {
 		t.Helper()
 		for _, n := range nodes {
 			n.WaitServing()
-			unsealState(r.c, n, kms.AutoUnsealReady)
+			unsealState(r.c, n, ceremony.AutoUnsealReady)
 		}
 	}
 
 	const page = "../docs/operations/auto-unseal.md"
 	r.done(strings.ReplaceAll(pageBlock(t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
-	unsealState(r.c, nodes[0], kms.AutoUnsealMissing)
+	unsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
 	add := pageBlock(t, page, "that the nodes name:")
 	for _, n := range []*cluster.Node{nodes[0], nodes[2]} {
 		r.done(add[0]+" --addr "+n.APIAddr, r.c.Shares)
@@ -68,7 +68,7 @@ func TestAutoUnseal(t *testing.T) {
 	nodes[0].Start()
 	nodes[2].Start()
 	for _, n := range nodes {
-		unsealState(r.c, n, kms.AutoUnsealShares)
+		unsealState(r.c, n, ceremony.AutoUnsealShares)
 	}
 
 	// Key shares end that for the cluster. A node that was sealed itself waits for its own.
@@ -77,20 +77,20 @@ func TestAutoUnseal(t *testing.T) {
 	r.cut()
 	nodes[0].WaitServing()
 	nodes[2].WaitServing()
-	unsealState(r.c, nodes[1], kms.AutoUnsealShares)
+	unsealState(r.c, nodes[1], ceremony.AutoUnsealShares)
 	nodes[1].Unseal()
 	serve()
 
 	other.Stop()
 	r.cut()
 	nodes[2].WaitServing()
-	unsealState(r.c, nodes[0], kms.AutoUnsealFailing)
+	unsealState(r.c, nodes[0], ceremony.AutoUnsealFailing)
 	r.c.Unseal()
 	nodes[0].WaitServing()
 }
 
 // unsealState waits until the health of a node has this auto_unseal.
-func unsealState(c *cluster.Cluster, n *cluster.Node, want kms.AutoUnseal) {
+func unsealState(c *cluster.Cluster, n *cluster.Node, want ceremony.AutoUnseal) {
 	c.TB.Helper()
 	c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
 		h, err := n.Client().Health(ctx)

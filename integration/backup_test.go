@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -166,8 +167,8 @@ func TestRestoreNeedsInitToken(t *testing.T) {
 		check(t, err)
 		stage := strings.Repeat("0", 32)
 		for _, wrong := range []kms.SensitiveString{"", "another-token-entirely"} {
-			mustCode(t, remote.StageSnapshot(background(t), &kms.StageSnapshotRequest{Stage: stage, Data: []byte{0}, InitToken: wrong}), kms.CodeAccessDenied)
-			_, err := remote.RestoreSnapshot(background(t), &kms.RestoreSnapshotRequest{Stage: stage, Parts: 1, Proof: []byte{0}, KeyShares: secrets(old.c.Shares), InitToken: wrong})
+			mustCode(t, remote.StageSnapshot(background(t), &ceremony.StageSnapshotRequest{Stage: stage, Data: []byte{0}, InitToken: wrong}), kms.CodeAccessDenied)
+			_, err := remote.RestoreSnapshot(background(t), &ceremony.RestoreSnapshotRequest{Stage: stage, Parts: 1, Proof: []byte{0}, KeyShares: secrets(old.c.Shares), InitToken: wrong})
 			mustCode(t, err, kms.CodeAccessDenied)
 		}
 		r, restore := &rekeying{t, c, old.ciphertext}, "lockstep operator snapshot restore "+file+" --addr "+proxy.URL
@@ -273,7 +274,7 @@ func TestGoingBack(t *testing.T) {
 	if problem, err := o.run(nil, "operator", "snapshot", "restore", file); err == nil || !strings.Contains(problem, "key "+leaked+" is enabled again") {
 		t.Fatalf("a disabled key comes back in silence: %s", problem)
 	}
-	var drill kms.RestoreSnapshotAnswer
+	var drill ceremony.RestoreSnapshotAnswer
 	o.must(&drill, "operator", "snapshot", "restore", file, "--drill")
 	if drill.Restored || len(drill.Revived) != 1 {
 		t.Errorf("a drill: %+v", drill)
@@ -292,7 +293,7 @@ func TestGoingBack(t *testing.T) {
 			}
 		})
 	}
-	var restored kms.RestoreSnapshotAnswer
+	var restored ceremony.RestoreSnapshotAnswer
 	o.must(&restored, "operator", "snapshot", "restore", file, "--yes")
 	stop()
 	creating.Wait()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -123,11 +124,11 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 	step("a scheduled backup", r.scheduleBackups)
 	step("the destruction status", func() {
 		c.Eventually(time.Minute, "every node reports its copies", func(context.Context) error {
-			var s kms.DestructionStatusAnswer
+			var s ceremony.DestructionStatusAnswer
 			said, err := r.run(destructionCommands(t)[0]+" -o json", nil)
 			if err != nil || json.Unmarshal([]byte(said), &s) != nil || len(s.Nodes) != len(c.Nodes) ||
-				slices.ContainsFunc(s.Nodes, func(n kms.NodeCopies) bool { return n.Reason != "" || n.Log == nil }) ||
-				!slices.ContainsFunc(s.Nodes, func(n kms.NodeCopies) bool { return n.Backups != nil }) {
+				slices.ContainsFunc(s.Nodes, func(n ceremony.NodeCopies) bool { return n.Reason != "" || n.Log == nil }) ||
+				!slices.ContainsFunc(s.Nodes, func(n ceremony.NodeCopies) bool { return n.Backups != nil }) {
 				return notYet("%v: %s", err, said)
 			}
 			return nil
@@ -199,7 +200,7 @@ func (r *rekeying) setUpAutoUnseal() {
 	r.retry("lockstep operator auto-unseal add")
 	r.cut()
 	for _, n := range r.c.Nodes {
-		unsealState(r.c, n, kms.AutoUnsealReady)
+		unsealState(r.c, n, ceremony.AutoUnsealReady)
 	}
 }
 

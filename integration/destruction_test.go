@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -26,8 +27,8 @@ func TestDestruction(t *testing.T) {
 	key, week := createKey(t, cl, "doomed"), 7
 	_, err := cl.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: &week})
 	check(t, err)
-	status := func(ctx context.Context) (left string, a *kms.DestructionStatusAnswer, err error) {
-		if a, err = cl.DestructionStatus(ctx, &kms.DestructionStatusRequest{KeyID: key}); err != nil {
+	status := func(ctx context.Context) (left string, a *ceremony.DestructionStatusAnswer, err error) {
+		if a, err = cl.DestructionStatus(ctx, &ceremony.DestructionStatusRequest{KeyID: key}); err != nil {
 			return "", nil, err
 		}
 		for _, l := range a.Keys[0].Left {
@@ -40,7 +41,7 @@ func TestDestruction(t *testing.T) {
 		}
 		return left, a, nil
 	}
-	until := func(what string, want func(left string) bool) (a *kms.DestructionStatusAnswer) {
+	until := func(what string, want func(left string) bool) (a *ceremony.DestructionStatusAnswer) {
 		t.Helper()
 		s.Eventually(30*time.Second, what, func(ctx context.Context) error {
 			var left string
@@ -57,7 +58,7 @@ func TestDestruction(t *testing.T) {
 	a := until("copies of a deleted key", func(left string) bool {
 		return strings.Contains(left, s.Nodes[0].Name+" backups\n") && strings.Count(left, " log\n") == len(s.Nodes)
 	})
-	if k := a.Keys[0]; k.Keyring != kms.KeyringPresent || k.InUse || a.Nodes[0].Backups == nil {
+	if k := a.Keys[0]; k.Keyring != ceremony.KeyringPresent || k.InUse || a.Nodes[0].Backups == nil {
 		t.Errorf("%+v", a)
 	}
 	lines := destructionCommands(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // dev is a running 'lockstep dev'.
@@ -204,9 +205,9 @@ func TestDev(t *testing.T) {
 	for share := range strings.SplitSeq(d.env["LOCKSTEP_UNSEAL_SHARES"], ",") {
 		shares = append(shares, kms.SensitiveString(share))
 	}
-	made, err := cl.Rekey(background(t), &kms.RekeyRequest{Shares: 2, Threshold: 2, KeyShares: shares})
+	made, err := cl.Rekey(background(t), &ceremony.RekeyRequest{Shares: 2, Threshold: 2, KeyShares: shares})
 	check(t, err)
-	_, err = cl.RekeyFinish(background(t), &kms.KeySharesRequest{KeyShares: made.Shares})
+	_, err = cl.RekeyFinish(background(t), &ceremony.KeySharesRequest{KeyShares: made.Shares})
 	check(t, err)
 	check(t, syscall.Kill(d.pid(1), syscall.SIGKILL))
 	poll(t, 20*time.Second, "dev restart with shares of before", func() error {

@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // rekeying is a cluster of processes whose key shares are replaced, and a ciphertext from before that.
@@ -164,7 +165,7 @@ func TestRekeyKilled(t *testing.T) {
 	r := newRekeying(t)
 	taken, times := 0, []time.Duration{20 * time.Millisecond, 300 * time.Millisecond, 0, 5 * time.Millisecond, 80 * time.Millisecond}[:rounds(2, 5)]
 	for _, after := range times {
-		answer, err := r.c.Client().Rekey(background(t), &kms.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(r.c.Shares[:3])})
+		answer, err := r.c.Client().Rekey(background(t), &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(r.c.Shares[:3])})
 		check(t, err)
 		var made []string
 		for _, s := range answer.Shares {
@@ -176,7 +177,7 @@ func TestRekeyKilled(t *testing.T) {
 			defer close(ended)
 			ctx, cancel := context.WithTimeout(background(t), 5*time.Second)
 			defer cancel()
-			_, _ = asked.RekeyFinish(ctx, &kms.KeySharesRequest{KeyShares: secrets(made[2:])}) // what became of it is looked for
+			_, _ = asked.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: secrets(made[2:])}) // what became of it is looked for
 		}()
 		select {
 		case <-ended:

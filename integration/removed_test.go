@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -68,7 +69,7 @@ func TestRemovedNodeSealsItself(t *testing.T) {
 			check(t, provider.WriteFile(file))
 			c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) { cfg.AutoUnseal = "file:" + file }})
 			ctx := background(t)
-			_, err := c.Client().AddAutoUnseal(ctx, &kms.AddAutoUnsealRequest{KeyShares: secrets(c.Shares[:3])})
+			_, err := c.Client().AddAutoUnseal(ctx, &ceremony.AddAutoUnsealRequest{KeyShares: secrets(c.Shares[:3])})
 			check(t, err)
 			key := createKey(t, c.Client(), "kept")
 			n, leader := c.Followers()[0], c.Leader()
@@ -94,7 +95,7 @@ func TestRemovedNodeSealsItself(t *testing.T) {
 			c.Net.Heal()
 			c.Eventually(30*time.Second, "the removed node is sealed and does not think of unsealing itself", func(ctx context.Context) error {
 				h, err := n.Client().Health(ctx)
-				if err == nil && (!h.Sealed || h.AutoUnseal != kms.AutoUnsealWaiting) {
+				if err == nil && (!h.Sealed || h.AutoUnseal != ceremony.AutoUnsealWaiting) {
 					return notYet("%+v", h)
 				}
 				return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // TestOldKeysGo replaces the keys of a cluster, whose leader is stopped while records are being sealed anew. A week later the old keys are gone, and everything opens.
@@ -20,9 +21,9 @@ func TestOldKeysGo(t *testing.T) {
 	}
 	e, err := cl.Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("before")})
 	check(t, err)
-	made, err := cl.Rekey(ctx, &kms.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(s.Shares[:3])})
+	made, err := cl.Rekey(ctx, &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: secrets(s.Shares[:3])})
 	check(t, err)
-	_, err = cl.RekeyFinish(ctx, &kms.KeySharesRequest{KeyShares: made.Shares[:3]})
+	_, err = cl.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: made.Shares[:3]})
 	check(t, err)
 	s.Shares = nil
 	for _, share := range made.Shares {

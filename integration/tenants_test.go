@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -323,7 +324,7 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			return err
 		},
 		kms.OpRekey: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.Rekey(ctx, &kms.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"share"}})
+			_, err := cl.Rekey(ctx, &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"share"}})
 			return err
 		},
 		kms.OpGetClusterStatus: func(ctx context.Context, cl *client.Client) error {
@@ -331,34 +332,34 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			return err
 		},
 		kms.OpDestructionStatus: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.DestructionStatus(ctx, &kms.DestructionStatusRequest{})
+			_, err := cl.DestructionStatus(ctx, &ceremony.DestructionStatusRequest{})
 			return err
 		},
 		kms.OpRekeyStatus: func(ctx context.Context, cl *client.Client) error { _, err := cl.RekeyStatus(ctx); return err },
 		kms.OpRekeyProve: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.RekeyProve(ctx, &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"share"}})
+			_, err := cl.RekeyProve(ctx, &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"share"}})
 			return err
 		},
 		kms.OpRekeyFinish: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.RekeyFinish(ctx, &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"share"}})
+			_, err := cl.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"share"}})
 			return err
 		},
 		kms.OpGetAutoUnseal: func(ctx context.Context, cl *client.Client) error { _, err := cl.GetAutoUnseal(ctx); return err },
 		kms.OpAddAutoUnseal: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.AddAutoUnseal(ctx, &kms.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}})
+			_, err := cl.AddAutoUnseal(ctx, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}})
 			return err
 		},
 		kms.OpRemoveAutoUnseal: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.RemoveAutoUnseal(ctx, &kms.RemoveAutoUnsealRequest{Name: "file:a"})
+			_, err := cl.RemoveAutoUnseal(ctx, &ceremony.RemoveAutoUnsealRequest{Name: "file:a"})
 			return err
 		},
 		kms.OpRekeyCancel:  func(ctx context.Context, cl *client.Client) error { return cl.RekeyCancel(ctx) },
 		kms.OpSaveSnapshot: func(ctx context.Context, cl *client.Client) error { return cl.SaveSnapshot(ctx, io.Discard) },
 		kms.OpStageSnapshot: func(ctx context.Context, cl *client.Client) error {
-			return cl.StageSnapshot(ctx, &kms.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")})
+			return cl.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")})
 		},
 		kms.OpRestoreSnapshot: func(ctx context.Context, cl *client.Client) error {
-			_, err := cl.RestoreSnapshot(ctx, &kms.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}})
+			_, err := cl.RestoreSnapshot(ctx, &ceremony.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}})
 			return err
 		},
 		kms.OpReleaseRestored: func(ctx context.Context, cl *client.Client) error { return cl.ReleaseRestored(ctx) },

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -28,7 +28,7 @@ func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulato
 			}
 			return nil
 		})
-		unsealState(r.c, r.c.Nodes[i], kms.AutoUnsealReady)
+		unsealState(r.c, r.c.Nodes[i], ceremony.AutoUnsealReady)
 	}
 	for i := range tpms {
 		add(i)
@@ -50,7 +50,7 @@ func TestUnsealByTPM(t *testing.T) {
 	for _, n := range nodes {
 		n.Start()
 	}
-	unsealState(r.c, nodes[2], kms.AutoUnsealMissing)
+	unsealState(r.c, nodes[2], ceremony.AutoUnsealMissing)
 	nodes[2].Unseal()
 	r.decrypts()
 	add(2)
@@ -86,7 +86,7 @@ func TestUnsealByPeers(t *testing.T) {
 		n.Kill()
 		tpms[i].PowerCycle()
 		n.Start()
-		unsealState(r.c, n, kms.AutoUnsealReady)
+		unsealState(r.c, n, ceremony.AutoUnsealReady)
 		n.WaitServing()
 	}
 	r.decrypts()
@@ -105,7 +105,7 @@ func TestUnsealByPeers(t *testing.T) {
 	r.done("lockstep operator seal --addr "+nodes[0].APIAddr, nil)
 	check(t, nodes[0].Stop())
 	nodes[0].Start()
-	unsealState(r.c, nodes[0], kms.AutoUnsealShares)
+	unsealState(r.c, nodes[0], ceremony.AutoUnsealShares)
 
 	// All disks, TPMs and certificates together open nothing.
 	r.cut()

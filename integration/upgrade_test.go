@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -101,7 +102,7 @@ func (u *upgrade) between(n *cluster.Node) {
 	if _, err := u.tagged(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), "runs release 1 ("+cluster.Release1[:12]+")") {
 		u.t.Errorf("a session with a field that release 1 does not know: %v", err)
 	}
-	if s, err := n.Client().DestructionStatus(ctx, &kms.DestructionStatusRequest{}); err != nil || strings.Count(fmt.Sprint(s.Nodes), "its release cannot tell") != 2 {
+	if s, err := n.Client().DestructionStatus(ctx, &ceremony.DestructionStatusRequest{}); err != nil || strings.Count(fmt.Sprint(s.Nodes), "its release cannot tell") != 2 {
 		u.t.Errorf("what is left of keys on nodes of release 1: %+v, %v", s, err)
 	}
 	if s, err := n.Client().HoldLevel(ctx, &kms.HoldLevelRequest{}); err != nil || !s.Held || len(s.WaitingFor) != 2 {

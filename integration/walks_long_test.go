@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -55,7 +56,7 @@ func TestRestoreKilled(t *testing.T) {
 
 // initializedAfterReplay reports whether a node has keys. Any node looks empty until it has replayed its log, so "no" counts only after a write.
 func initializedAfterReplay(ctx context.Context, n *cluster.Node) (bool, error) {
-	written := n.Client().StageSnapshot(ctx, &kms.StageSnapshotRequest{Stage: strings.Repeat("0", 32), Part: 1, Data: []byte{0}})
+	written := n.Client().StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0", 32), Part: 1, Data: []byte{0}})
 	h, err := n.Client().Health(ctx)
 	if err != nil {
 		return false, err
@@ -75,7 +76,7 @@ func (p *powerCuts) walkRestore(diverge func(), restored func() bool) {
 	p.retry("lockstep operator snapshot save " + file)
 	info, err := os.Stat(file)
 	check(p.t, err)
-	if info.Size() < kms.StagedBytes*11/10 {
+	if info.Size() < ceremony.StagedBytes*11/10 {
 		p.t.Fatalf("a backup of %d bytes may fit into one part", info.Size())
 	}
 	restore := "lockstep operator snapshot restore --yes " + file
@@ -141,7 +142,7 @@ func TestAutoUnsealKilled(t *testing.T) {
 	added := func() bool {
 		unsealed := p.agreed("they unseal themselves", func(ctx context.Context, n *cluster.Node) (bool, error) {
 			h, err := n.Client().Health(ctx)
-			if err != nil || !h.CanServeCrypto && h.AutoUnseal != kms.AutoUnsealMissing {
+			if err != nil || !h.CanServeCrypto && h.AutoUnseal != ceremony.AutoUnsealMissing {
 				return false, notYet("%+v, %v", h, err)
 			}
 			return h.CanServeCrypto, nil

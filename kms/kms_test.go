@@ -174,11 +174,11 @@ func TestSensitiveIsRedacted(t *testing.T) {
 		for _, flags := range []string{"", "#", "+", "-", " ", "0", "# ", "40", ".9"} {
 			format := "%" + flags + string(verb)
 			for _, v := range []any{r.B, r.S, &r.B, &r.S} {
-				if text := fmt.Sprintf(format, v); text != redacted {
+				if text := fmt.Sprintf(format, v); text != "[redacted]" {
 					t.Errorf("%s of a %T is %s", format, v, text)
 				}
 			}
-			if text := fmt.Sprintf(format, r); strings.Count(text, redacted) != 2 {
+			if text := fmt.Sprintf(format, r); strings.Count(text, "[redacted]") != 2 {
 				t.Errorf("%s of a struct is %s", format, text)
 			}
 		}

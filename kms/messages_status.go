@@ -1,20 +1,24 @@
 package kms
 
-import "time"
+import (
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
 
 // The messages about how the cluster is.
 type (
 	// ClusterStatusAnswer says how the cluster is, what needs doing, and what it was asked in the last hour.
 	ClusterStatusAnswer struct {
-		Serves   bool           `json:"serves"`                  // some node can serve cryptography
-		Writes   bool           `json:"writes"`                  // some node can take changes
-		MayFail  int            `json:"may_fail"`                // voters that may fail while the rest still takes changes; negative: it takes none now
-		Nodes    []NodeStatus   `json:"nodes"`                   // every member
-		Findings []Finding      `json:"findings"`                // what needs doing
-		Keys     map[string]int `json:"keys_by_state,omitempty"` // of all accounts
-		Level    *LevelAnswer   `json:"level,omitempty"`         // how the cluster stands between two releases
-		Backup   *BackupAnswer  `json:"backup,omitempty"`        // the newest one by schedule; nil: no node makes any
-		Minutes  []Minute       `json:"minutes"`                 // the last hour, oldest first; the last minute is not over
+		Serves   bool                   `json:"serves"`                  // some node can serve cryptography
+		Writes   bool                   `json:"writes"`                  // some node can take changes
+		MayFail  int                    `json:"may_fail"`                // voters that may fail while the rest still takes changes; negative: it takes none now
+		Nodes    []NodeStatus           `json:"nodes"`                   // every member
+		Findings []Finding              `json:"findings"`                // what needs doing
+		Keys     map[string]int         `json:"keys_by_state,omitempty"` // of all accounts
+		Level    *LevelAnswer           `json:"level,omitempty"`         // how the cluster stands between two releases
+		Backup   *ceremony.BackupAnswer `json:"backup,omitempty"`        // the newest one by schedule; nil: no node makes any
+		Minutes  []Minute               `json:"minutes"`                 // the last hour, oldest first; the last minute is not over
 	}
 
 	// NodeStatus is a member and what it says of itself.

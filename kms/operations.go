@@ -3,6 +3,8 @@ package kms
 import (
 	"reflect"
 	"slices"
+
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // ResourceKind says what an operation acts on. Its authorization names that resource.
@@ -235,31 +237,31 @@ var (
 		Name: "TakeLevel", Action: "lockstep:TakeLevel", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpHoldLevel = op[HoldLevelRequest, LevelAnswer](Operation{
 		Name: "HoldLevel", Action: "lockstep:HoldLevel", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
-	OpRekey = op[RekeyRequest, RekeyAnswer](Operation{
+	OpRekey = op[ceremony.RekeyRequest, ceremony.RekeyAnswer](Operation{
 		Name: "Rekey", Action: "lockstep:Rekey", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Created: true})
-	OpRekeyStatus = op[Empty, RekeyStatusAnswer](Operation{
+	OpRekeyStatus = op[Empty, ceremony.RekeyStatusAnswer](Operation{
 		Name: "RekeyStatus", Action: "lockstep:RekeyStatus", Source: sourceLockstep, Resource: ResourceCluster})
-	OpRekeyProve = op[KeySharesRequest, RekeyStatusAnswer](Operation{
+	OpRekeyProve = op[ceremony.KeySharesRequest, ceremony.RekeyStatusAnswer](Operation{
 		Name: "RekeyProve", Action: "lockstep:RekeyProve", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
-	OpRekeyFinish = op[KeySharesRequest, RekeyFinishAnswer](Operation{
+	OpRekeyFinish = op[ceremony.KeySharesRequest, ceremony.RekeyFinishAnswer](Operation{
 		Name: "RekeyFinish", Action: "lockstep:RekeyFinish", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpRekeyCancel = op[Empty, Empty](Operation{
 		Name: "RekeyCancel", Action: "lockstep:RekeyCancel", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpGetClusterStatus = op[Empty, ClusterStatusAnswer](Operation{
 		Name: "GetClusterStatus", Action: "lockstep:GetClusterStatus", Source: sourceLockstep, Resource: ResourceCluster})
-	OpDestructionStatus = op[DestructionStatusRequest, DestructionStatusAnswer](Operation{
+	OpDestructionStatus = op[ceremony.DestructionStatusRequest, ceremony.DestructionStatusAnswer](Operation{
 		Name: "DestructionStatus", Action: "lockstep:DestructionStatus", Source: sourceLockstep, Resource: ResourceCluster})
-	OpGetAutoUnseal = op[Empty, AutoUnsealAnswer](Operation{
+	OpGetAutoUnseal = op[Empty, ceremony.AutoUnsealAnswer](Operation{
 		Name: "GetAutoUnseal", Action: "lockstep:GetAutoUnseal", Source: sourceLockstep, Resource: ResourceCluster})
-	OpAddAutoUnseal = op[AddAutoUnsealRequest, AutoUnsealAnswer](Operation{
+	OpAddAutoUnseal = op[ceremony.AddAutoUnsealRequest, ceremony.AutoUnsealAnswer](Operation{
 		Name: "AddAutoUnseal", Action: "lockstep:AddAutoUnseal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
-	OpRemoveAutoUnseal = op[RemoveAutoUnsealRequest, AutoUnsealAnswer](Operation{
+	OpRemoveAutoUnseal = op[ceremony.RemoveAutoUnsealRequest, ceremony.AutoUnsealAnswer](Operation{
 		Name: "RemoveAutoUnseal", Action: "lockstep:RemoveAutoUnseal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
-	OpSaveSnapshot = op[Empty, SnapshotAnswer](Operation{
+	OpSaveSnapshot = op[Empty, ceremony.SnapshotAnswer](Operation{
 		Name: "SaveSnapshot", Action: "lockstep:SaveSnapshot", Source: sourceLockstep, Resource: ResourceCluster})
-	OpStageSnapshot = op[StageSnapshotRequest, Empty](Operation{
+	OpStageSnapshot = op[ceremony.StageSnapshotRequest, Empty](Operation{
 		Name: "StageSnapshot", Action: "lockstep:StageSnapshot", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
-	OpRestoreSnapshot = op[RestoreSnapshotRequest, RestoreSnapshotAnswer](Operation{
+	OpRestoreSnapshot = op[ceremony.RestoreSnapshotRequest, ceremony.RestoreSnapshotAnswer](Operation{
 		Name: "RestoreSnapshot", Action: "lockstep:RestoreSnapshot", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
 	OpReleaseRestored = op[Empty, Empty](Operation{
 		Name: "ReleaseRestored", Action: "lockstep:ReleaseRestored", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})

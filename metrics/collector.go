@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // stateCollector turns a State into metrics, by the table below.
@@ -184,7 +184,7 @@ var storageRows = []row{
 }
 
 // backed emits a number of a node that makes backups by schedule.
-func backed(read func(*kms.BackupAnswer) float64) func(*State, time.Time, emit) {
+func backed(read func(*ceremony.BackupAnswer) float64) func(*State, time.Time, emit) {
 	return func(s *State, _ time.Time, to emit) {
 		if s.Backup != nil {
 			to(read(s.Backup))
@@ -195,21 +195,21 @@ func backed(read func(*kms.BackupAnswer) float64) func(*State, time.Time, emit) 
 var backupRows = []row{
 	gauge("auto_unseal_ready", "1 while this node would unseal by itself after a restart; told by nodes that have a provider for that.", func(s *State, _ time.Time, to emit) {
 		if s.AutoUnseal != "" {
-			to(oneIf(s.AutoUnseal == kms.AutoUnsealReady))
+			to(oneIf(s.AutoUnseal == ceremony.AutoUnsealReady))
 		}
 	}),
 	gauge("backup_last_timestamp_seconds", "Time of the newest backup that this node has seen at its backup destination; 0 while there is none.",
-		backed(func(b *kms.BackupAnswer) float64 {
+		backed(func(b *ceremony.BackupAnswer) float64 {
 			if b.Made == nil {
 				return 0
 			}
 			return float64(b.Made.Unix())
 		})),
-	gauge("backup_last_size_bytes", "Size of the newest backup that this node knows of; 0 while there is none.", backed(func(b *kms.BackupAnswer) float64 { return float64(b.Bytes) })),
+	gauge("backup_last_size_bytes", "Size of the newest backup that this node knows of; 0 while there is none.", backed(func(b *ceremony.BackupAnswer) float64 { return float64(b.Bytes) })),
 	gauge("backup_overdue_seconds", "How long this node's scheduled backup has been overdue; 0 when none is due.",
-		backed(func(b *kms.BackupAnswer) float64 { return b.OverdueSeconds })),
+		backed(func(b *ceremony.BackupAnswer) float64 { return b.OverdueSeconds })),
 	gauge("backup_failed", "1 when the last backup that this node began by schedule failed, until there is a newer one.",
-		backed(func(b *kms.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
+		backed(func(b *ceremony.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
 }
 
 func disks(s *State) []Disk        { return s.Disks }

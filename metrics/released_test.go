@@ -13,13 +13,14 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/released"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // whole returns every metric of the product, each with all of its labels.
 func whole(t *testing.T) map[string]*dto.MetricFamily {
 	now := time.Now()
 	m := node(State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
-		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &kms.BackupAnswer{}, Raft: Raft{State: "Leader"}})
+		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
 	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
 	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")
 	m.PendingDeletion("key")

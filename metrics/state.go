@@ -3,7 +3,7 @@ package metrics
 import (
 	"time"
 
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // State is how a node is at a scrape. A duration that is negative, a time that is zero and a number of -1 are not known: their
@@ -37,8 +37,8 @@ type State struct {
 	Audit        Audit
 	Certificates []Certificate
 	Disks        []Disk
-	AutoUnseal   kms.AutoUnseal    // "" when the node has no provider that unseals it
-	Backup       *kms.BackupAnswer // of those that the node makes by schedule; nil when it makes none
+	AutoUnseal   ceremony.AutoUnseal    // "" when the node has no provider that unseals it
+	Backup       *ceremony.BackupAnswer // of those that the node makes by schedule; nil when it makes none
 }
 
 // Cluster is the membership. Only the leader hears from the others: elsewhere Healthy, HealthyVoters and Sealed are -1.

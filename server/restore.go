@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/cluster"
 )
 
@@ -32,7 +33,7 @@ func (n *node) held() string {
 }
 
 // StageFirst implements sys.Node.
-func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *kms.StageSnapshotRequest) error {
+func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.StageSnapshotRequest) error {
 	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return n.recorded(ctx, n.called(ctx, who, eventRestore), err)
 	}
@@ -45,7 +46,7 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *kms.StageSnaps
 }
 
 // RestoreFirst implements sys.Node.
-func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error) {
+func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	rec := n.called(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
 	answer, err := n.restoreFirst(ctx, who, q)
 	if err == nil {
@@ -57,7 +58,7 @@ func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *kms.RestoreS
 	return answer, nil
 }
 
-func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error) {
+func (n *node) restoreFirst(ctx context.Context, who sys.Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // Report is what status shows.
@@ -28,7 +29,7 @@ type Report struct {
 
 	Level *kms.LevelAnswer `json:"level,omitempty"` // as the leader says, or who answers; nil: all of them run release 1
 
-	Backup *kms.BackupAnswer `json:"backup,omitempty"` // the newest one by schedule; nil: no node makes any
+	Backup *ceremony.BackupAnswer `json:"backup,omitempty"` // the newest one by schedule; nil: no node makes any
 }
 
 // Node is what an address says of its node without asking who wants to know.

@@ -7,28 +7,29 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // judgeUnseal warns of a node that would stay sealed after a restart, though it has a provider.
 func (r *Report) judgeUnseal(h *wire.HealthAnswer) {
 	switch h.AutoUnseal {
-	case kms.AutoUnsealFailing:
+	case ceremony.AutoUnsealFailing:
 		r.Warn("unseal_fails", "%s cannot unseal by itself: its provider fails", h.Name)
-	case kms.AutoUnsealCycle:
+	case ceremony.AutoUnsealCycle:
 		r.Warn("unseal_cycle", "%s is unsealed by a cluster that this one unseals: when both are down, both stay sealed", h.Name)
-	case kms.AutoUnsealMissing:
+	case ceremony.AutoUnsealMissing:
 		r.Warn("unseal_key", "%s cannot unseal by itself: the cluster has no key of its provider", h.Name)
 	}
 }
 
 // JudgeUnsealKeys warns of keys that were left behind: by a node that was removed, or by a move to peer unseal.
-func (r *Report) JudgeUnsealKeys(keys []kms.AutoUnsealKey, members []kms.Member) {
+func (r *Report) JudgeUnsealKeys(keys []ceremony.AutoUnsealKey, members []kms.Member) {
 	for _, k := range keys {
 		switch scheme, node, _ := strings.Cut(k.Name, ":"); {
 		case scheme != "tpm" && scheme != "peer":
 		case !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == node }):
 			r.Warn("unseal_left", "the auto-unseal key %s belongs to a node that is no member", k.Name)
-		case scheme == "tpm" && slices.ContainsFunc(keys, func(o kms.AutoUnsealKey) bool { return o.Name == "peer:"+node }):
+		case scheme == "tpm" && slices.ContainsFunc(keys, func(o ceremony.AutoUnsealKey) bool { return o.Name == "peer:"+node }):
 			r.Warn("unseal_left", "%s has peer unseal, but the key %s opens its disk without a peer", node, k.Name)
 		}
 	}
@@ -45,7 +46,7 @@ func (r *Report) Unsealing() string {
 		if n.Health.AutoUnseal != "" {
 			have++
 		}
-		if n.Health.AutoUnseal == kms.AutoUnsealReady {
+		if n.Health.AutoUnseal == ceremony.AutoUnsealReady {
 			ready++
 		}
 	}

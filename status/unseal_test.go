@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func TestKeysLeftBehind(t *testing.T) {
 	var r Report
-	r.JudgeUnsealKeys([]kms.AutoUnsealKey{{Name: "file:00"}, {Name: "tpm:a"}, {Name: "tpm:b"}, {Name: "peer:b"}, {Name: "tpm:gone"}}, []kms.Member{{Name: "a"}, {Name: "b"}})
+	r.JudgeUnsealKeys([]ceremony.AutoUnsealKey{{Name: "file:00"}, {Name: "tpm:a"}, {Name: "tpm:b"}, {Name: "peer:b"}, {Name: "tpm:gone"}}, []kms.Member{{Name: "a"}, {Name: "b"}})
 	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "tpm:b opens its disk") || !strings.Contains(r.Warnings[1], "tpm:gone belongs") {
 		t.Errorf("%q", r.Warnings)
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // Shapes of grants. Service principals and SourceArn are for AWS's own services, of which there are none here.
@@ -179,7 +179,7 @@ func noServices(named string) error {
 }
 
 func grants(a *kms.ListGrantsAnswer) *grantsOutput {
-	return &grantsOutput{Grants: gate.Each(a.Grants, grant), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+	return &grantsOutput{Grants: paging.Each(a.Grants, grant), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 }
 
 func grant(g kms.GrantEntry) grantEntry {
@@ -210,7 +210,7 @@ func aliasActions() []*action {
 				return &kms.ListAliasesRequest{KeyID: in.KeyID, Limit: number(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListAliasesRequest, a *kms.ListAliasesAnswer) *aliasesOutput {
-				return &aliasesOutput{Aliases: gate.Each(a.Aliases, alias), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+				return &aliasesOutput{Aliases: paging.Each(a.Aliases, alias), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 const defaultWindow = 30 // days
@@ -23,7 +23,7 @@ func keyActions() []*action {
 				return &kms.ListRequest{Limit: number(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListRequest, a *kms.ListKeysAnswer) *keysOutput {
-				return &keysOutput{Keys: gate.Each(a.Keys, func(k kms.KeyEntry) keyEntry { return keyEntry{KeyID: k.KeyID, KeyARN: k.ARN} }),
+				return &keysOutput{Keys: paging.Each(a.Keys, func(k kms.KeyEntry) keyEntry { return keyEntry{KeyID: k.KeyID, KeyARN: k.ARN} }),
 					NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
 		bind(kms.OpEnableKey, oneKey, nothing[kms.KeyRequest, kms.KeyAnswer]),
@@ -78,7 +78,7 @@ func keyActions() []*action {
 				return &kms.KeyListRequest{KeyID: in.KeyID, Limit: number(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.KeyListRequest, a *kms.ListResourceTagsAnswer) *tagsOutput {
-				return &tagsOutput{Tags: gate.Each(a.Tags, func(t kms.Tag) tag { return tag{TagKey: t.Key, TagValue: t.Value} }),
+				return &tagsOutput{Tags: paging.Each(a.Tags, func(t kms.Tag) tag { return tag{TagKey: t.Key, TagValue: t.Value} }),
 					NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
 		bind(kms.OpReplicateKey,
@@ -119,7 +119,7 @@ func materialActions() []*action {
 					Limit: number(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.ListKeyRotationsRequest, a *kms.ListKeyRotationsAnswer) *rotationsOutput {
-				return &rotationsOutput{Rotations: gate.Each(a.Rotations, rotation), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+				return &rotationsOutput{Rotations: paging.Each(a.Rotations, rotation), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
 		bind(kms.OpGetParametersForImport,
 			func(in *parametersInput) (*kms.GetParametersForImportRequest, error) {
@@ -197,7 +197,7 @@ func metadata(k *kms.KeyMetadata) keyMetadata {
 	}
 	if c := k.MultiRegionConfiguration; c != nil {
 		m.MultiRegionConfiguration = &multiRegion{MultiRegionKeyType: c.MultiRegionKeyType, PrimaryKey: regionalKey(c.PrimaryKey),
-			ReplicaKeys: gate.Each(c.ReplicaKeys, func(k kms.RegionalKey) regionalKey { return regionalKey(k) })}
+			ReplicaKeys: paging.Each(c.ReplicaKeys, func(k kms.RegionalKey) regionalKey { return regionalKey(k) })}
 	}
 	return m
 }

@@ -2,7 +2,7 @@ package awskms
 
 import (
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // Shapes of key stores outside the cluster. None is served: of the answers only the empty listing is ever given.
@@ -112,7 +112,7 @@ func storeActions() []*action {
 					Limit: number(in.Limit), Marker: in.Marker}, nil
 			},
 			func(_ *kms.DescribeCustomKeyStoresRequest, a *kms.DescribeCustomKeyStoresAnswer) *storesOutput {
-				return &storesOutput{CustomKeyStores: gate.Each(a.CustomKeyStores, keyStore), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
+				return &storesOutput{CustomKeyStores: paging.Each(a.CustomKeyStores, keyStore), NextMarker: a.NextMarker, Truncated: a.NextMarker != ""}
 			}),
 	}
 }

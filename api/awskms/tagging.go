@@ -3,7 +3,7 @@ package awskms
 import (
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // tagging is the one operation of the AWS Resource Groups Tagging API that infrastructure tools ask for,
@@ -63,14 +63,14 @@ func taggingActions() []*action {
 				return nil, kms.Errorf(kms.CodeUnsupported, "There are no tag policies that resources could comply with: leave out IncludeComplianceDetails and ExcludeCompliantResources.")
 			}
 			return &kms.GetResourcesRequest{
-				TagFilters:          gate.Each(in.TagFilters, func(f tagFilter) kms.TagFilter { return kms.TagFilter{Key: *f.Key, Values: f.Values} }),
+				TagFilters:          paging.Each(in.TagFilters, func(f tagFilter) kms.TagFilter { return kms.TagFilter{Key: *f.Key, Values: f.Values} }),
 				ResourceTypeFilters: in.ResourceTypeFilters, ResourceARNList: in.ResourceARNList,
 				ResourcesPerPage: number(in.ResourcesPerPage), TagsPerPage: number(in.TagsPerPage), PaginationToken: in.PaginationToken,
 			}, nil
 		},
 		func(_ *kms.GetResourcesRequest, a *kms.GetResourcesAnswer) *resourcesOutput {
-			return &resourcesOutput{PaginationToken: a.PaginationToken, ResourceTagMappingList: gate.Each(a.ResourceTagMappingList, func(m kms.ResourceTagMapping) resourceTags {
-				return resourceTags{m.ResourceARN, gate.Each(m.Tags, func(t kms.Tag) resourceTag { return resourceTag(t) })}
+			return &resourcesOutput{PaginationToken: a.PaginationToken, ResourceTagMappingList: paging.Each(a.ResourceTagMappingList, func(m kms.ResourceTagMapping) resourceTags {
+				return resourceTags{m.ResourceARN, paging.Each(m.Tags, func(t kms.Tag) resourceTag { return resourceTag(t) })}
 			})}
 		})
 	a.api = &tagging

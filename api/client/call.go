@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 const (
@@ -44,13 +45,13 @@ func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest, *wire.CancelUnsealRequest:
 		return target{pinned: true, again: never}
-	case *kms.RestoreSnapshotRequest:
+	case *ceremony.RestoreSnapshotRequest:
 		return target{again: never}
 	case *UnsealRequest:
 		return target{pinned: !r.Cluster, again: never}
 	case *RootAccessKeyRequest: // a second one takes the place of the first
 		return target{again: anytime}
-	case *kms.AddAutoUnsealRequest: // another node would add its own provider
+	case *ceremony.AddAutoUnsealRequest: // another node would add its own provider
 		return target{pinned: true, again: anytime}
 	case *kms.SealRequest:
 		return target{pinned: !r.Cluster, again: anytime}

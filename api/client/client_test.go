@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/integration/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
@@ -364,7 +365,7 @@ func (r *recorder) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 		return r.next, nil
 	}
 	answer := reflect.New(c.Operation.AnswerType()).Interface()
-	if s, ok := answer.(*kms.SnapshotAnswer); ok {
+	if s, ok := answer.(*ceremony.SnapshotAnswer); ok {
 		s.Content = func(w io.Writer) error { _, err := io.WriteString(w, "backup"); return err }
 	}
 	return &gate.Result{Answer: answer, Epoch: 4, Index: 2}, nil

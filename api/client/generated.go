@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // Encrypt encrypts up to 4096 bytes.
@@ -389,23 +390,23 @@ func (c *Client) HoldLevel(ctx context.Context, r *kms.HoldLevelRequest, opts ..
 }
 
 // Rekey makes new key shares, which take over when the rekey is finished.
-func (c *Client) Rekey(ctx context.Context, r *kms.RekeyRequest, opts ...Option) (*kms.RekeyAnswer, error) {
-	return do[kms.RekeyAnswer](ctx, c, c.routes["Rekey"][0], r, opts)
+func (c *Client) Rekey(ctx context.Context, r *ceremony.RekeyRequest, opts ...Option) (*ceremony.RekeyAnswer, error) {
+	return do[ceremony.RekeyAnswer](ctx, c, c.routes["Rekey"][0], r, opts)
 }
 
 // RekeyStatus says which key shares unseal, and which are to take over.
-func (c *Client) RekeyStatus(ctx context.Context, opts ...Option) (*kms.RekeyStatusAnswer, error) {
-	return do[kms.RekeyStatusAnswer](ctx, c, c.routes["RekeyStatus"][0], nil, opts)
+func (c *Client) RekeyStatus(ctx context.Context, opts ...Option) (*ceremony.RekeyStatusAnswer, error) {
+	return do[ceremony.RekeyStatusAnswer](ctx, c, c.routes["RekeyStatus"][0], nil, opts)
 }
 
 // RekeyProve notes that holders have their new key shares.
-func (c *Client) RekeyProve(ctx context.Context, r *kms.KeySharesRequest, opts ...Option) (*kms.RekeyStatusAnswer, error) {
-	return do[kms.RekeyStatusAnswer](ctx, c, c.routes["RekeyProve"][0], r, opts)
+func (c *Client) RekeyProve(ctx context.Context, r *ceremony.KeySharesRequest, opts ...Option) (*ceremony.RekeyStatusAnswer, error) {
+	return do[ceremony.RekeyStatusAnswer](ctx, c, c.routes["RekeyProve"][0], r, opts)
 }
 
 // RekeyFinish has the new key shares take over, with a threshold of them; the ones before unseal nothing any more.
-func (c *Client) RekeyFinish(ctx context.Context, r *kms.KeySharesRequest, opts ...Option) (*kms.RekeyFinishAnswer, error) {
-	return do[kms.RekeyFinishAnswer](ctx, c, c.routes["RekeyFinish"][0], r, opts)
+func (c *Client) RekeyFinish(ctx context.Context, r *ceremony.KeySharesRequest, opts ...Option) (*ceremony.RekeyFinishAnswer, error) {
+	return do[ceremony.RekeyFinishAnswer](ctx, c, c.routes["RekeyFinish"][0], r, opts)
 }
 
 // RekeyCancel drops the new key shares; the present ones stay valid.
@@ -414,8 +415,8 @@ func (c *Client) RekeyCancel(ctx context.Context, opts ...Option) error {
 }
 
 // DestructionStatus says, node by node, where sealed material of deleted keys may be left.
-func (c *Client) DestructionStatus(ctx context.Context, r *kms.DestructionStatusRequest, opts ...Option) (*kms.DestructionStatusAnswer, error) {
-	return do[kms.DestructionStatusAnswer](ctx, c, c.routes["DestructionStatus"][0], r, opts)
+func (c *Client) DestructionStatus(ctx context.Context, r *ceremony.DestructionStatusRequest, opts ...Option) (*ceremony.DestructionStatusAnswer, error) {
+	return do[ceremony.DestructionStatusAnswer](ctx, c, c.routes["DestructionStatus"][0], r, opts)
 }
 
 // GetClusterStatus says how every node is, what needs doing, and what was asked in the last hour.
@@ -424,28 +425,28 @@ func (c *Client) GetClusterStatus(ctx context.Context, opts ...Option) (*kms.Clu
 }
 
 // GetAutoUnseal lists the keys of providers that unseal nodes beside the key shares.
-func (c *Client) GetAutoUnseal(ctx context.Context, opts ...Option) (*kms.AutoUnsealAnswer, error) {
-	return do[kms.AutoUnsealAnswer](ctx, c, c.routes["GetAutoUnseal"][0], nil, opts)
+func (c *Client) GetAutoUnseal(ctx context.Context, opts ...Option) (*ceremony.AutoUnsealAnswer, error) {
+	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["GetAutoUnseal"][0], nil, opts)
 }
 
 // AddAutoUnseal has the provider of this node keep a key that unseals the cluster, with a threshold of the key shares.
-func (c *Client) AddAutoUnseal(ctx context.Context, r *kms.AddAutoUnsealRequest, opts ...Option) (*kms.AutoUnsealAnswer, error) {
-	return do[kms.AutoUnsealAnswer](ctx, c, c.routes["AddAutoUnseal"][0], r, opts)
+func (c *Client) AddAutoUnseal(ctx context.Context, r *ceremony.AddAutoUnsealRequest, opts ...Option) (*ceremony.AutoUnsealAnswer, error) {
+	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["AddAutoUnseal"][0], r, opts)
 }
 
 // RemoveAutoUnseal has a key of a provider unseal no more.
-func (c *Client) RemoveAutoUnseal(ctx context.Context, r *kms.RemoveAutoUnsealRequest, opts ...Option) (*kms.AutoUnsealAnswer, error) {
-	return do[kms.AutoUnsealAnswer](ctx, c, c.routes["RemoveAutoUnseal"][0], r, opts)
+func (c *Client) RemoveAutoUnseal(ctx context.Context, r *ceremony.RemoveAutoUnsealRequest, opts ...Option) (*ceremony.AutoUnsealAnswer, error) {
+	return do[ceremony.AutoUnsealAnswer](ctx, c, c.routes["RemoveAutoUnseal"][0], r, opts)
 }
 
 // StageSnapshot brings a part of a backup to the cluster, to be restored.
-func (c *Client) StageSnapshot(ctx context.Context, r *kms.StageSnapshotRequest, opts ...Option) error {
+func (c *Client) StageSnapshot(ctx context.Context, r *ceremony.StageSnapshotRequest, opts ...Option) error {
 	return c.call(ctx, c.routes["StageSnapshot"][0], r, new(kms.Empty), opts)
 }
 
 // RestoreSnapshot puts a staged backup in the place of the cluster's state, and seals all nodes.
-func (c *Client) RestoreSnapshot(ctx context.Context, r *kms.RestoreSnapshotRequest, opts ...Option) (*kms.RestoreSnapshotAnswer, error) {
-	return do[kms.RestoreSnapshotAnswer](ctx, c, c.routes["RestoreSnapshot"][0], r, opts)
+func (c *Client) RestoreSnapshot(ctx context.Context, r *ceremony.RestoreSnapshotRequest, opts ...Option) (*ceremony.RestoreSnapshotAnswer, error) {
+	return do[ceremony.RestoreSnapshotAnswer](ctx, c, c.routes["RestoreSnapshot"][0], r, opts)
 }
 
 // ReleaseRestored lets rotations and deletions go on that were due in a restored state.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // book holds what the comments of Go types say: by type, by TYPE.Field, and by "code CODE".
@@ -25,7 +26,7 @@ type book struct {
 func comments() map[string]string {
 	b := book{map[string]string{}, map[string]string{}}
 	var files []*ast.File
-	for _, sources := range []embed.FS{kms.Sources, wire.Sources} {
+	for _, sources := range []embed.FS{kms.Sources, ceremony.Sources, wire.Sources} {
 		names, _ := fs.Glob(sources, "*.go") // the pattern is right
 		for _, name := range names {
 			text, _ := sources.ReadFile(name)

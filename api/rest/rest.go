@@ -15,7 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
@@ -127,7 +127,7 @@ func (d *Door) answer(w http.ResponseWriter, q *http.Request, b *binding, result
 	case err != nil:
 		d.door.Error(w, q, err)
 	case b.route.Stream:
-		d.door.Stream(w, q, result.Epoch, result.Index, result.Answer.(*kms.SnapshotAnswer).Content)
+		d.door.Stream(w, q, result.Epoch, result.Index, result.Answer.(*ceremony.SnapshotAnswer).Content)
 	default:
 		body, err := encode(result.Answer, result.Awaiting)
 		if err != nil {

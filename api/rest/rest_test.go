@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
@@ -45,7 +46,7 @@ func (f *fake) Do(ctx context.Context, c *gate.Call) (*gate.Result, error) {
 	}
 	if f.result == nil && f.err == nil {
 		answer := reflect.New(c.Operation.AnswerType()).Interface()
-		if s, ok := answer.(*kms.SnapshotAnswer); ok {
+		if s, ok := answer.(*ceremony.SnapshotAnswer); ok {
 			s.Content = func(w io.Writer) error { _, err := io.WriteString(w, "backup"); return err }
 		}
 		return &gate.Result{Answer: answer, Epoch: 2, Index: 41}, nil

@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // The messages of the system routes, as the wire has them.
@@ -67,8 +68,8 @@ type Node interface {
 	RootAccessKey(ctx context.Context, who Caller, shares []kms.SensitiveString) (*RootAccessKeyAnswer, error)
 	// StageFirst and RestoreFirst restore a backup into a cluster that has no keys. They refuse a caller off loopback without the
 	// right init token.
-	StageFirst(ctx context.Context, who Caller, q *kms.StageSnapshotRequest) error
-	RestoreFirst(ctx context.Context, who Caller, q *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error)
+	StageFirst(ctx context.Context, who Caller, q *ceremony.StageSnapshotRequest) error
+	RestoreFirst(ctx context.Context, who Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error)
 	// Refuse records that a request for the system route called name is not understood or not taken, because of err, and
 	// returns what to answer.
 	Refuse(ctx context.Context, who Caller, name string, err error) error
@@ -232,14 +233,14 @@ func (d *Door) init(w http.ResponseWriter, q *http.Request) {
 
 // stage and restore serve these operations on an uninitialized cluster, which has no policies to authorize them.
 func (d *Door) stage(w http.ResponseWriter, q *http.Request) {
-	var in kms.StageSnapshotRequest
+	var in ceremony.StageSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
 		return &kms.Empty{}, d.node.StageFirst(door.Context(w, q), d.Caller(w, q), &in)
 	})
 }
 
 func (d *Door) restore(w http.ResponseWriter, q *http.Request) {
-	var in kms.RestoreSnapshotRequest
+	var in ceremony.RestoreSnapshotRequest
 	d.withBody(w, q, wire.Init, &in, func() (any, error) {
 		door.Extend(w, door.Longest)
 		return d.node.RestoreFirst(door.Context(w, q), d.Caller(w, q), &in)

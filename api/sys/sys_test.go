@@ -19,6 +19,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // fake is a Node that keeps what it was asked.
@@ -32,8 +33,8 @@ type fake struct {
 	cluster  bool
 	attempt  string
 	bearer   string
-	staged   []*kms.StageSnapshotRequest
-	restored *kms.RestoreSnapshotRequest
+	staged   []*ceremony.StageSnapshotRequest
+	restored *ceremony.RestoreSnapshotRequest
 	refused  []string // routes
 	counted  []string // as refused: door and code
 	cert     *x509.Certificate
@@ -70,14 +71,14 @@ func (f *fake) RootAccessKey(_ context.Context, _ Caller, shares []kms.Sensitive
 	return &RootAccessKeyAnswer{AccessKeyID: "AKIANEW", SecretAccessKey: "new-secret"}, nil
 }
 
-func (f *fake) StageFirst(_ context.Context, who Caller, q *kms.StageSnapshotRequest) error {
+func (f *fake) StageFirst(_ context.Context, who Caller, q *ceremony.StageSnapshotRequest) error {
 	f.who, f.staged = who, append(f.staged, q)
 	return f.err
 }
 
-func (f *fake) RestoreFirst(_ context.Context, who Caller, q *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error) {
+func (f *fake) RestoreFirst(_ context.Context, who Caller, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	f.who, f.restored = who, q
-	return &kms.RestoreSnapshotAnswer{Restored: true, Keys: 7}, f.err
+	return &ceremony.RestoreSnapshotAnswer{Restored: true, Keys: 7}, f.err
 }
 
 func (f *fake) CancelUnseal(_ context.Context, who Caller, attempt string) error {

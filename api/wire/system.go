@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // HealthAnswer says what a node can do now. Reason is empty when it can do everything.
@@ -28,10 +29,10 @@ type HealthAnswer struct {
 	Level *kms.LevelAnswer `json:"level,omitempty"`
 
 	// Backup is the state of this node's scheduled backups; nil when it makes none.
-	Backup *kms.BackupAnswer `json:"backup,omitempty"`
+	Backup *ceremony.BackupAnswer `json:"backup,omitempty"`
 
 	// AutoUnseal is whether this node would unseal by itself after a restart; empty when it has no provider for that.
-	AutoUnseal kms.AutoUnseal `json:"auto_unseal,omitempty"`
+	AutoUnseal ceremony.AutoUnseal `json:"auto_unseal,omitempty"`
 
 	// UnsealClusters are the ids of the clusters that have to be up for this node to unseal by itself, this one first. So two clusters
 	// that unseal each other can notice it. It is a pointer since programs compare answers with ==.

@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 )
 
@@ -34,7 +35,7 @@ unseal after 'lockstep operator seal'. 'lockstep status' shows whether each node
 	return cli.Calls(cmd, "GetAutoUnseal")
 }
 
-func autoUnsealRows(w io.Writer, s *kms.AutoUnsealAnswer) {
+func autoUnsealRows(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 	if len(s.Keys) == 0 {
 		fmt.Fprintln(w, "Only key shares unseal the nodes.")
 		return
@@ -66,7 +67,7 @@ users of this machine can see while the command runs.`,
 			if err != nil {
 				return err
 			}
-			r := kms.AddAutoUnsealRequest{}
+			r := ceremony.AddAutoUnsealRequest{}
 			if r.KeyShares, err = a.keyShares(args, now.Threshold); err != nil {
 				return err
 			}
@@ -77,7 +78,7 @@ users of this machine can see while the command runs.`,
 }
 
 func (a commands) autoUnsealRemove() *cobra.Command {
-	r := kms.RemoveAutoUnsealRequest{}
+	r := ceremony.RemoveAutoUnsealRequest{}
 	cmd := &cobra.Command{
 		Use: "remove KEY", Short: "Stop unsealing with a provider's key",
 		Long: `Removes a provider's key, by the name that 'lockstep operator auto-unseal' shows. The key still opens older

@@ -25,6 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/rest"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/status"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -137,21 +138,21 @@ var answers = map[*kms.Operation]any{
 	kms.OpGetLevel:           &kms.LevelAnswer{Taken: 1, Next: 2, Due: &testTime, Reason: "it is taken later", GoingBack: "every node can return"},
 	kms.OpTakeLevel:          &kms.LevelAnswer{Taken: 2, GoingBack: "release 1 is refused"},
 	kms.OpHoldLevel:          &kms.LevelAnswer{Taken: 1, Next: 2, Held: true, WaitingFor: []string{"node-1", "node-2"}, Reason: "held"},
-	kms.OpRekey:              &kms.RekeyAnswer{RekeyID: "0a0b", Threshold: 2, Shares: []kms.SensitiveString{"new-one", "new-two"}},
-	kms.OpRekeyStatus:        &kms.RekeyStatusAnswer{Threshold: 3, Shares: 5},
-	kms.OpRekeyProve: &kms.RekeyStatusAnswer{Threshold: 3, Shares: 5, Pending: &kms.PendingRekey{RekeyID: "0a0b", CreatedAt: testTime, Threshold: 2, Shares: 3,
+	kms.OpRekey:              &ceremony.RekeyAnswer{RekeyID: "0a0b", Threshold: 2, Shares: []kms.SensitiveString{"new-one", "new-two"}},
+	kms.OpRekeyStatus:        &ceremony.RekeyStatusAnswer{Threshold: 3, Shares: 5},
+	kms.OpRekeyProve: &ceremony.RekeyStatusAnswer{Threshold: 3, Shares: 5, Pending: &ceremony.PendingRekey{RekeyID: "0a0b", CreatedAt: testTime, Threshold: 2, Shares: 3,
 		Proven: []int{1}, Missing: []int{2, 3}}},
-	kms.OpRekeyFinish:      &kms.RekeyFinishAnswer{RekeyID: "0a0b", Threshold: 2, Shares: 3, Missing: []int{3}, Missed: []string{"node-2"}},
+	kms.OpRekeyFinish:      &ceremony.RekeyFinishAnswer{RekeyID: "0a0b", Threshold: 2, Shares: 3, Missing: []int{3}, Missed: []string{"node-2"}},
 	kms.OpRekeyCancel:      &kms.Empty{},
 	kms.OpSearchKeys:       &kms.SearchKeysAnswer{Keys: []kms.FoundKey{{ARN: testARN, Aliases: []string{"alias/pay"}}}},
 	kms.OpGetClusterStatus: &kms.ClusterStatusAnswer{Minutes: []kms.Minute{{Requests: 7, Refused: 1}, {Requests: 5, Failed: 2}}},
-	kms.OpDestructionStatus: &kms.DestructionStatusAnswer{
-		Keys: []kms.DeletedKey{{ARN: testARN, DeletedAt: testTime, Keyring: kms.KeyringReplaced, KeyringUntil: &testTime,
-			Left: []kms.LeftCopy{{Node: "node-0", Copy: kms.CopyLog}, {Node: "node-0", Copy: kms.CopyBackups, Until: &testTime}}}},
-		Nodes: []kms.NodeCopies{{Node: "node-0", Log: &testTime, Snapshots: &testTime, Backups: &testTime}, {Node: "node-1", Reason: "it is sealed"}}},
-	kms.OpGetAutoUnseal:       &kms.AutoUnsealAnswer{Keys: []kms.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}, {Name: "file:0c0d", CreatedAt: testTime, Void: true}}},
-	kms.OpAddAutoUnseal:       &kms.AutoUnsealAnswer{Keys: []kms.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}}},
-	kms.OpRemoveAutoUnseal:    &kms.AutoUnsealAnswer{},
+	kms.OpDestructionStatus: &ceremony.DestructionStatusAnswer{
+		Keys: []ceremony.DeletedKey{{ARN: testARN, DeletedAt: testTime, Keyring: ceremony.KeyringReplaced, KeyringUntil: &testTime,
+			Left: []ceremony.LeftCopy{{Node: "node-0", Copy: ceremony.CopyLog}, {Node: "node-0", Copy: ceremony.CopyBackups, Until: &testTime}}}},
+		Nodes: []ceremony.NodeCopies{{Node: "node-0", Log: &testTime, Snapshots: &testTime, Backups: &testTime}, {Node: "node-1", Reason: "it is sealed"}}},
+	kms.OpGetAutoUnseal:       &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}, {Name: "file:0c0d", CreatedAt: testTime, Void: true}}},
+	kms.OpAddAutoUnseal:       &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}}},
+	kms.OpRemoveAutoUnseal:    &ceremony.AutoUnsealAnswer{},
 	kms.OpReleaseRestored:     &kms.Empty{},
 	kms.OpSeal:                &kms.SealAnswer{Sealed: []string{"node-0", "node-1"}, Unreachable: []string{"node-2"}},
 	kms.OpScheduleKeyDeletion: pendingAnswer, kms.OpCancelKeyDeletion: keyAnswer, kms.OpUpdateKeyDescription: keyAnswer,
@@ -239,10 +240,12 @@ func (n *node) RootAccessKey(_ context.Context, _ sys.Caller, shares []kms.Sensi
 	return &sys.RootAccessKeyAnswer{AccessKeyID: "AKIANEW", SecretAccessKey: "new-secret"}, nil
 }
 
-func (n *node) StageFirst(context.Context, sys.Caller, *kms.StageSnapshotRequest) error { return nil }
+func (n *node) StageFirst(context.Context, sys.Caller, *ceremony.StageSnapshotRequest) error {
+	return nil
+}
 
-func (n *node) RestoreFirst(context.Context, sys.Caller, *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error) {
-	return &kms.RestoreSnapshotAnswer{}, nil
+func (n *node) RestoreFirst(context.Context, sys.Caller, *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
+	return &ceremony.RestoreSnapshotAnswer{}, nil
 }
 
 func (n *node) CancelUnseal(_ context.Context, _ sys.Caller, attempt string) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // commandTest is a command line, the request that it sends and what it prints. $DIR in the line is a
@@ -93,23 +94,23 @@ func generalCommands() map[string]commandTest {
 		"transfer-leader name": {"operator transfer-leader node-1", "", kms.OpTransferLeadership, &kms.TransferLeadershipRequest{Name: "node-1"}, "LEADER  node-1\n", ""},
 		"level take":           {"operator level take", "", kms.OpTakeLevel, &kms.Empty{}, "LEVEL       2\nGOING BACK  release 1 is refused\n", `"taken": 2`},
 		"level hold":           {"operator level hold", "", kms.OpHoldLevel, &kms.HoldLevelRequest{}, "HELD        yes\nREASON      held\n", `"held": true`},
-		"rekey":                {"operator rekey --shares 3 --threshold 2 --shares-only", "share-one\n\nshare-two\n", kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: true, KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "SHARE 2   new-two\nREKEY ID  0a0b\n", `"shares": [`},
-		"rekey recipients":     {"operator rekey --threshold 2 --recipient age1a --recipient age1b", "share-one", kms.OpRekey, &kms.RekeyRequest{Shares: 2, Threshold: 2, Recipients: []string{"age1a", "age1b"}, KeyShares: []kms.SensitiveString{"share-one"}}, "SHARE 2   new-two\n", ""},
-		"rekey arguments":      {"operator rekey share-one share-two", "", kms.OpRekey, &kms.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "REKEY ID  0a0b", `"rekey_id": "0a0b"`},
+		"rekey":                {"operator rekey --shares 3 --threshold 2 --shares-only", "share-one\n\nshare-two\n", kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: true, KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "SHARE 2   new-two\nREKEY ID  0a0b\n", `"shares": [`},
+		"rekey recipients":     {"operator rekey --threshold 2 --recipient age1a --recipient age1b", "share-one", kms.OpRekey, &ceremony.RekeyRequest{Shares: 2, Threshold: 2, Recipients: []string{"age1a", "age1b"}, KeyShares: []kms.SensitiveString{"share-one"}}, "SHARE 2   new-two\n", ""},
+		"rekey arguments":      {"operator rekey share-one share-two", "", kms.OpRekey, &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "REKEY ID  0a0b", `"rekey_id": "0a0b"`},
 		"rekey status":         {"operator rekey status", "", kms.OpRekeyStatus, &kms.Empty{}, "UNSEAL  any 3 of 5 shares\nREKEY   none is under way\n", `"threshold": 3`},
-		"rekey prove":          {"operator rekey prove", "new-one", kms.OpRekeyProve, &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"new-one"}}, "PROVEN       1\nNOT PROVEN   2, 3\n", `"proven": [`},
-		"rekey finish":         {"operator rekey finish", "new-one\nnew-two", kms.OpRekeyFinish, &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"new-one", "new-two"}}, "NOT PROVEN  3\nTO UNSEAL   node-2\n", `"rekey_id": "0a0b"`},
+		"rekey prove":          {"operator rekey prove", "new-one", kms.OpRekeyProve, &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"new-one"}}, "PROVEN       1\nNOT PROVEN   2, 3\n", `"proven": [`},
+		"rekey finish":         {"operator rekey finish", "new-one\nnew-two", kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"new-one", "new-two"}}, "NOT PROVEN  3\nTO UNSEAL   node-2\n", `"rekey_id": "0a0b"`},
 		"rekey cancel":         {"operator rekey cancel", "", kms.OpRekeyCancel, &kms.Empty{}, "the present ones stay valid", "{}"},
-		"destruction":          {"operator destruction status", "", kms.OpDestructionStatus, &kms.DestructionStatusRequest{}, "2026-01-02T03:04:05Z  1 node, 1 not known\n", `"reason": "it is sealed"`},
+		"destruction":          {"operator destruction status", "", kms.OpDestructionStatus, &ceremony.DestructionStatusRequest{}, "2026-01-02T03:04:05Z  1 node, 1 not known\n", `"reason": "it is sealed"`},
 		"operator report":      {"operator report", "", kms.OpGetClusterStatus, &kms.Empty{}, "12 calls, 1 refused, 2 failed", `"requests": 7`},
-		"destruction of": {"operator destruction status " + testARN, "", kms.OpDestructionStatus, &kms.DestructionStatusRequest{KeyID: testARN},
+		"destruction of": {"operator destruction status " + testARN, "", kms.OpDestructionStatus, &ceremony.DestructionStatusRequest{KeyID: testARN},
 			"node-0  backups    2026-01-02T03:04:05Z  may be there until 2026-01-02\nnode-1  -          -                     not known: it is sealed\n", `"keyring": "replaced"`},
 		"level hold off":       {"operator level hold --off", "", kms.OpHoldLevel, &kms.HoldLevelRequest{Off: true}, "LEVEL", ""},
 		"remove":               {"operator remove node-4", "", kms.OpRemoveMember, &kms.RemoveMemberRequest{Name: "node-4"}, "node-4 is removed.\n1 node votes: no node may fail.\n", "{}"},
 		"release":              {"operator snapshot release", "", kms.OpReleaseRestored, &kms.Empty{}, "done when they are due", "{}"},
 		"auto-unseal":          {"operator auto-unseal", "", kms.OpGetAutoUnseal, &kms.Empty{}, "file:0a0b  2026-01-02T03:04:05Z  yes\nfile:0c0d  2026-01-02T03:04:05Z  no: ", `"void": true`},
-		"auto-unseal add":      {"operator auto-unseal add", "share-one\nshare-two", kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "file:0a0b", `"keys": [`},
-		"auto-unseal remove k": {"operator auto-unseal remove file:a", "", kms.OpRemoveAutoUnseal, &kms.RemoveAutoUnsealRequest{Name: "file:a"}, "Only key shares unseal the nodes.\n", ""},
+		"auto-unseal add":      {"operator auto-unseal add", "share-one\nshare-two", kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"share-one", "share-two"}}, "file:0a0b", `"keys": [`},
+		"auto-unseal remove k": {"operator auto-unseal remove file:a", "", kms.OpRemoveAutoUnseal, &ceremony.RemoveAutoUnsealRequest{Name: "file:a"}, "Only key shares unseal the nodes.\n", ""},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorDestruction() *cobra.Command {
@@ -29,7 +30,7 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 			if err != nil {
 				return err
 			}
-			r := &kms.DestructionStatusRequest{}
+			r := &ceremony.DestructionStatusRequest{}
 			if len(args) > 0 {
 				r.KeyID = args[0]
 			}
@@ -53,7 +54,7 @@ Older deletions are looked up in the audit trail. Manual backups and disk images
 }
 
 // deletedKeys lists keys with how many nodes may have something of each, and from when the nodes' copies are.
-func deletedKeys(w io.Writer, s *kms.DestructionStatusAnswer) {
+func deletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 	unknown := 0
 	for _, n := range s.Nodes {
 		if n.Reason != "" {
@@ -83,7 +84,7 @@ func deletedKeys(w io.Writer, s *kms.DestructionStatusAnswer) {
 	}
 }
 
-func leftOn(k kms.DeletedKey, unknown int) string {
+func leftOn(k ceremony.DeletedKey, unknown int) string {
 	if k.InUse {
 		return "all: in use"
 	}
@@ -104,9 +105,9 @@ func leftOn(k kms.DeletedKey, unknown int) string {
 }
 
 // deletedKey shows one key, the copies of each node, and what ends those from before the deletion.
-func deletedKey(w io.Writer, k *kms.DeletedKey, nodes []kms.NodeCopies) {
-	keyring := map[kms.KeyringState]string{
-		kms.KeyringPresent: "has the keys that sealed it", kms.KeyringReplaced: "loses the keys that sealed it", kms.KeyringGone: "has lost the keys that sealed it",
+func deletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies) {
+	keyring := map[ceremony.KeyringState]string{
+		ceremony.KeyringPresent: "has the keys that sealed it", ceremony.KeyringReplaced: "loses the keys that sealed it", ceremony.KeyringGone: "has lost the keys that sealed it",
 	}[k.Keyring]
 	if k.KeyringUntil != nil {
 		keyring += " on " + k.KeyringUntil.Format(time.DateOnly)
@@ -122,10 +123,10 @@ func deletedKey(w io.Writer, k *kms.DeletedKey, nodes []kms.NodeCopies) {
 			continue
 		}
 		for _, c := range []struct {
-			kind  kms.CopyKind
+			kind  ceremony.CopyKind
 			since *time.Time
-		}{{kms.CopyLog, n.Log}, {kms.CopySnapshots, n.Snapshots}, {kms.CopyBackups, n.Backups}} {
-			i := slices.IndexFunc(k.Left, func(l kms.LeftCopy) bool { return l.Node == n.Node && l.Copy == c.kind })
+		}{{ceremony.CopyLog, n.Log}, {ceremony.CopySnapshots, n.Snapshots}, {ceremony.CopyBackups, n.Backups}} {
+			i := slices.IndexFunc(k.Left, func(l ceremony.LeftCopy) bool { return l.Node == n.Node && l.Copy == c.kind })
 			found, end := "none", ""
 			if i >= 0 {
 				found, end = "may be there", string(c.kind)
@@ -155,14 +156,14 @@ func deletedKey(w io.Writer, k *kms.DeletedKey, nodes []kms.NodeCopies) {
 var destructionEnds = []struct{ what, advice string }{
 	{"use", `IN USE: the same multi-Region key lives in another region, with this material.`},
 	{"unknown", `Ask again when every node is up, unsealed and of this release.`},
-	{string(kms.CopyLog), `The log moves on with every change. Sooner: a smaller raft.trailing_logs and
+	{string(ceremony.CopyLog), `The log moves on with every change. Sooner: a smaller raft.trailing_logs and
 raft.snapshot_threshold, and a restart of one node after the other; unseal
 each before you stop the next.`},
-	{string(kms.CopySnapshots), `Snapshots go when two newer ones are there: raft.snapshot_threshold.`},
+	{string(ceremony.CopySnapshots), `Snapshots go when two newer ones are there: raft.snapshot_threshold.`},
 	{"retain", `Backups go after backup.retain, once there is a newer one.`},
-	{string(kms.CopyBackups), `Nothing removes these backups. Verify one from after the deletion, then remove
+	{string(ceremony.CopyBackups), `Nothing removes these backups. Verify one from after the deletion, then remove
 those from before: 'lockstep operator snapshot verify FILE'.`},
-	{string(kms.KeyringPresent), `A rekey replaces the keys of the keyring, and a week later no share opens what
+	{string(ceremony.KeyringPresent), `A rekey replaces the keys of the keyring, and a week later no share opens what
 was sealed under them but with a copy from before: 'lockstep operator rekey'.`},
-	{string(kms.KeyringGone), `Logs, snapshots and backups from before the keys were lost still have them.`},
+	{string(ceremony.KeyringGone), `Logs, snapshots and backups from before the keys were lost still have them.`},
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/status"
 )
 
@@ -74,7 +75,7 @@ func TestDoctor(t *testing.T) {
 	}
 	unreadable := &kms.LookupEventsAnswer{SilentNodes: 1}
 	n.pages = map[*kms.Operation][]any{kms.OpLookupEvents: {unreadable, unreadable, given("2026-01-02T03:04:05Z"), &kms.LookupEventsAnswer{}, &kms.LookupEventsAnswer{}, &kms.LookupEventsAnswer{}}}
-	n.answers = map[*kms.Operation]any{kms.OpRekeyStatus: &kms.RekeyStatusAnswer{Pending: &kms.PendingRekey{CreatedAt: time.Unix(1, 0).UTC(), Missing: []int{2, 3}}}}
+	n.answers = map[*kms.Operation]any{kms.OpRekeyStatus: &ceremony.RekeyStatusAnswer{Pending: &ceremony.PendingRekey{CreatedAt: time.Unix(1, 0).UTC(), Missing: []int{2, 3}}}}
 	code, stdout, _ = lockstep(t, env, "", "doctor")
 	if code != 1 || !strings.Contains(stdout, "! nodes that cannot read all of their audit files: 1\n") || !strings.Contains(stdout, "! nobody has given a key share since 2025-01-02\n") ||
 		!strings.Contains(stdout, "! a rekey is under way since 1970-01-01, and nobody has proven share 2, 3\n") {

@@ -18,10 +18,11 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorRekey() *cobra.Command {
-	r := kms.RekeyRequest{}
+	r := ceremony.RekeyRequest{}
 	cmd := &cobra.Command{
 		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: someShares,
 		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
@@ -52,7 +53,7 @@ everything written later.`,
 			if r.KeyShares, err = a.keyShares(args, now.Threshold); err != nil {
 				return err
 			}
-			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Rekey, &r, func(w io.Writer, answer *kms.RekeyAnswer) {
+			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Rekey, &r, func(w io.Writer, answer *ceremony.RekeyAnswer) {
 				shareRows(w, answer.Shares, r.Recipients)
 				cli.Row(w, "REKEY ID", answer.RekeyID)
 				once := "This is shown once. "
@@ -130,7 +131,7 @@ func (a commands) terminal() (*os.File, bool) {
 	return f, ok && term.IsTerminal(int(f.Fd()))
 }
 
-func rekeyRows(w io.Writer, s *kms.RekeyStatusAnswer) {
+func rekeyRows(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	cli.Row(w, "UNSEAL", fmt.Sprintf("any %d of %d shares", s.Threshold, s.Shares))
 	if o := s.OldKeys; o != nil {
 		cli.Row(w, "OLD KEYS", fmt.Sprintf("stay until %s; %d of %d records are still to be sealed anew", o.Until.Format(time.RFC3339), o.Records, o.Of))
@@ -197,7 +198,7 @@ The share is read in the same way as for 'lockstep operator rekey', and is not s
 			if err != nil {
 				return err
 			}
-			return cli.Run(cmd.Context(), a.App, (*client.Client).RekeyProve, &kms.KeySharesRequest{KeyShares: shares}, rekeyRows)
+			return cli.Run(cmd.Context(), a.App, (*client.Client).RekeyProve, &ceremony.KeySharesRequest{KeyShares: shares}, rekeyRows)
 		},
 	}
 	return cli.Calls(a.WriteFlags(cmd), "RekeyProve")
@@ -219,7 +220,7 @@ keep such copies.`,
 			if err != nil {
 				return err
 			}
-			q := &kms.KeySharesRequest{}
+			q := &ceremony.KeySharesRequest{}
 			f, asks := a.terminal()
 			need := 1
 			if asks {
@@ -243,7 +244,7 @@ keep such copies.`,
 					return err
 				}
 			}
-			return cli.Call(cmd.Context(), a.App, c, (*client.Client).RekeyFinish, q, func(w io.Writer, answer *kms.RekeyFinishAnswer) {
+			return cli.Call(cmd.Context(), a.App, c, (*client.Client).RekeyFinish, q, func(w io.Writer, answer *ceremony.RekeyFinishAnswer) {
 				cli.Row(w, "UNSEAL", fmt.Sprintf("any %d of %d shares of the rekey %s", answer.Threshold, answer.Shares, answer.RekeyID))
 				if len(answer.Missing) > 0 {
 					cli.Row(w, "NOT PROVEN", numbers(answer.Missing))
@@ -262,7 +263,7 @@ keep such copies.`,
 }
 
 // finishWithout has a person at a terminal agree to go on without shares that nobody has proven.
-func (a commands) finishWithout(f *os.File, p *kms.PendingRekey) error {
+func (a commands) finishWithout(f *os.File, p *ceremony.PendingRekey) error {
 	if p == nil || len(p.Missing) == 0 {
 		return nil
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorSnapshot() *cobra.Command {
@@ -160,7 +161,7 @@ func (a commands) showSnapshot(ctx context.Context, at string, verify bool) erro
 }
 
 func (a commands) snapshotRestore() *cobra.Command {
-	var r kms.RestoreSnapshotRequest
+	var r ceremony.RestoreSnapshotRequest
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Replace the cluster's state with a backup", Args: cli.Exactly("FILE"),
@@ -207,7 +208,7 @@ To restore a fresh cluster from another machine, pass its init_token (LOCKSTEP_I
 	return cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot")
 }
 
-func restoredRows(w io.Writer, answer *kms.RestoreSnapshotAnswer) {
+func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	state := "nothing was changed: the backup is whole and opens with these shares"
 	if answer.Restored {
 		state = "restored, and every node is sealed"
@@ -229,7 +230,7 @@ func restoredRows(w io.Writer, answer *kms.RestoreSnapshotAnswer) {
 }
 
 // restore stages a backup and has the cluster put it into place, once people at a terminal have agreed.
-func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File, r *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error) {
+func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	if err := a.stage(ctx, c, f, r); err != nil {
 		return nil, err
 	}
@@ -276,7 +277,7 @@ func (a commands) agreeTo(back []string) (bool, error) {
 }
 
 // stage brings the state of a backup to the cluster, a few parts at a time, and notes in r how many there are.
-func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r *kms.RestoreSnapshotRequest) error {
+func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.RestoreSnapshotRequest) error {
 	var stage [16]byte
 	if _, err := rand.Read(stage[:]); err != nil {
 		return err
@@ -286,7 +287,7 @@ func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r
 	sending.SetLimit(4)
 	state := f.Snapshot()
 	for sent, told := 0, time.Now(); ctx.Err() == nil; r.Parts++ {
-		data := make([]byte, kms.StagedBytes)
+		data := make([]byte, ceremony.StagedBytes)
 		n, err := io.ReadFull(state, data)
 		if err == io.EOF {
 			break
@@ -294,7 +295,7 @@ func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r
 		if err != nil && err != io.ErrUnexpectedEOF {
 			return errors.Join(err, sending.Wait())
 		}
-		part := &kms.StageSnapshotRequest{Stage: r.Stage, Part: r.Parts, Data: data[:n], InitToken: r.InitToken}
+		part := &ceremony.StageSnapshotRequest{Stage: r.Stage, Part: r.Parts, Data: data[:n], InitToken: r.InitToken}
 		sending.Go(func() error { return c.StageSnapshot(ctx, part) })
 		sent += n
 		if _, ok := a.terminal(); ok && time.Since(told) > 2*time.Second {

@@ -14,19 +14,20 @@ import (
 	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/backup/place/s3test"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 const testBackup = "../../backup/testdata/format-1.backup"
 
 // saving answers a backup that ends after some bytes, and what a restore is told.
-func saving(t *testing.T, bytes int, restored ...*kms.RestoreSnapshotAnswer) (*node, map[string]string) {
+func saving(t *testing.T, bytes int, restored ...*ceremony.RestoreSnapshotAnswer) (*node, map[string]string) {
 	t.Helper()
 	whole, err := os.ReadFile(testBackup)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := &node{pages: map[*kms.Operation][]any{}, answers: map[*kms.Operation]any{kms.OpStageSnapshot: &kms.Empty{},
-		kms.OpSaveSnapshot: &kms.SnapshotAnswer{Content: func(w io.Writer) error { _, err := w.Write(whole[:len(whole)-bytes]); return err }}}}
+		kms.OpSaveSnapshot: &ceremony.SnapshotAnswer{Content: func(w io.Writer) error { _, err := w.Write(whole[:len(whole)-bytes]); return err }}}}
 	for _, a := range restored {
 		n.pages[kms.OpRestoreSnapshot] = append(n.pages[kms.OpRestoreSnapshot], a)
 	}
@@ -65,17 +66,17 @@ func TestHalfABackup(t *testing.T) {
 }
 
 func TestSnapshotRestore(t *testing.T) {
-	back := []kms.Revived{{What: "key", Name: testKey, How: "is enabled again"}}
-	asks := func(n *node) (all []*kms.RestoreSnapshotRequest) {
+	back := []ceremony.Revived{{What: "key", Name: testKey, How: "is enabled again"}}
+	asks := func(n *node) (all []*ceremony.RestoreSnapshotRequest) {
 		for _, c := range n.calls {
-			if r, ok := c.Request.(*kms.RestoreSnapshotRequest); ok {
+			if r, ok := c.Request.(*ceremony.RestoreSnapshotRequest); ok {
 				all = append(all, r)
 			}
 		}
 		return all
 	}
 	t.Run("done", func(t *testing.T) {
-		n, env := saving(t, 0, &kms.RestoreSnapshotAnswer{Restored: true, Keys: 3})
+		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Keys: 3})
 		env["LOCKSTEP_INIT_TOKEN"] = "the-token"
 		code, out, problem := lockstep(t, env, "one\ntwo\n", "operator", "snapshot", "restore", testBackup)
 		r := asks(n)
@@ -85,20 +86,20 @@ func TestSnapshotRestore(t *testing.T) {
 		}
 	})
 	t.Run("what came back since is refused, and nothing stays behind", func(t *testing.T) {
-		n, env := saving(t, 0, &kms.RestoreSnapshotAnswer{Revived: back}, &kms.RestoreSnapshotAnswer{})
+		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Revived: back}, &ceremony.RestoreSnapshotAnswer{})
 		code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup)
 		if r := asks(n); code != 1 || !strings.Contains(problem, "key "+testKey+" is enabled again") || len(r) != 2 || r[0].Drill || !r[1].Drill {
 			t.Errorf("%d %s %+v", code, problem, r)
 		}
 	})
 	t.Run("agreed", func(t *testing.T) {
-		n, env := saving(t, 0, &kms.RestoreSnapshotAnswer{Restored: true, Revived: back})
+		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Restored: true, Revived: back})
 		if code, _, problem := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup, "--yes"); code != 0 || !asks(n)[0].Revive {
 			t.Errorf("%d %s", code, problem)
 		}
 	})
 	t.Run("a drill", func(t *testing.T) {
-		n, env := saving(t, 0, &kms.RestoreSnapshotAnswer{Keys: 3})
+		n, env := saving(t, 0, &ceremony.RestoreSnapshotAnswer{Keys: 3})
 		code, out, _ := lockstep(t, env, "one", "operator", "snapshot", "restore", testBackup, "--drill")
 		if code != 0 || !strings.Contains(out, "nothing was changed") || !asks(n)[0].Drill {
 			t.Errorf("%d %s", code, out)

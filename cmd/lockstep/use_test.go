@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // An algorithm that is not given is the key's only one.
@@ -145,8 +146,8 @@ func TestDeriveSendsNoPrivateKey(t *testing.T) {
 func TestEncryptedShares(t *testing.T) {
 	const file = "-----BEGIN AGE ENCRYPTED FILE-----\nYWdlLWVuY3J5cHRpb24ub3JnL3Yx\n-----END AGE ENCRYPTED FILE-----\n"
 	n := &node{answers: map[*kms.Operation]any{
-		kms.OpRekey:       &kms.RekeyAnswer{RekeyID: "0a0b", Threshold: 2, Shares: []kms.SensitiveString{file, file}},
-		kms.OpRekeyStatus: &kms.RekeyStatusAnswer{Pending: &kms.PendingRekey{EncryptedShares: []string{file, "\x1b]0;title\a"}}},
+		kms.OpRekey:       &ceremony.RekeyAnswer{RekeyID: "0a0b", Threshold: 2, Shares: []kms.SensitiveString{file, file}},
+		kms.OpRekeyStatus: &ceremony.RekeyStatusAnswer{Pending: &ceremony.PendingRekey{EncryptedShares: []string{file, "\x1b]0;title\a"}}},
 	}}
 	env := serve(t, n)
 	if code, out, stderr := lockstep(t, env, "share", "operator", "rekey", "--threshold", "2", "--recipient", "age1a", "--recipient", "age1b"); code != 0 || !strings.Contains(out, "SHARE 2, for age1b\n"+file) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // DeletedKey is a key that was deleted, as far as its tombstones tell.
@@ -54,16 +55,16 @@ func (v *View) DeletedKeys(ref kms.KeyRef, most int) (found []DeletedKey, others
 func (v *View) BroughtAt() int64 { return v.state.BroughtAt() }
 
 // Keyring says whether this node has the keys up to a keyring term, and when they go; 0: not known.
-func (v *View) Keyring(term uint32) (state kms.KeyringState, until int64) {
+func (v *View) Keyring(term uint32) (state ceremony.KeyringState, until int64) {
 	b := v.session.barrier
 	switch {
 	case term < b.OldestTerm():
-		return kms.KeyringGone, 0
+		return ceremony.KeyringGone, 0
 	case term < b.Term():
 		until, _ = v.TermsEnd()
-		return kms.KeyringReplaced, until
+		return ceremony.KeyringReplaced, until
 	}
-	return kms.KeyringPresent, 0
+	return ceremony.KeyringPresent, 0
 }
 
 // Term is the keyring term that records are sealed under.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // Shape is what there is to say of a value. Lengths of text are in characters, of blobs in bytes, of lists in members; of
@@ -245,9 +246,9 @@ var enumerations = map[reflect.Type]*Shape{
 	reflect.TypeFor[kms.KeySpec]():                words(kms.KeySpecs),
 	reflect.TypeFor[kms.KeyUsage]():               words(kms.KeyUsages),
 	reflect.TypeFor[kms.KeyState]():               words(kms.KeyStates),
-	reflect.TypeFor[kms.KeyringState]():           words([]kms.KeyringState{kms.KeyringPresent, kms.KeyringReplaced, kms.KeyringGone}),
-	reflect.TypeFor[kms.CopyKind]():               words([]kms.CopyKind{kms.CopyLog, kms.CopySnapshots, kms.CopyBackups}),
-	reflect.TypeFor[kms.AutoUnseal]():             words(kms.AutoUnsealStates),
+	reflect.TypeFor[ceremony.KeyringState]():      words([]ceremony.KeyringState{ceremony.KeyringPresent, ceremony.KeyringReplaced, ceremony.KeyringGone}),
+	reflect.TypeFor[ceremony.CopyKind]():          words([]ceremony.CopyKind{ceremony.CopyLog, ceremony.CopySnapshots, ceremony.CopyBackups}),
+	reflect.TypeFor[ceremony.AutoUnseal]():        words(ceremony.AutoUnsealStates),
 	reflect.TypeFor[kms.KeyManager]():             words([]kms.KeyManager{kms.ManagerCustomer, kms.ManagerAWS}),
 	reflect.TypeFor[kms.Origin]():                 words(kms.Origins),
 	reflect.TypeFor[kms.DataKeySpec]():            words(kms.DataKeySpecs),

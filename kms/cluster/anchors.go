@@ -14,7 +14,7 @@ import (
 // somebody who has only the files cannot change unnoticed what they said then.
 
 func anchorUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetAuditCheckpoint] = gate.Reading(gate.Unchecked, auditCheckpoint)
+	all[kms.OpGetAuditCheckpoint] = gate.Reading(nil, auditCheckpoint)
 }
 
 // auditCheckpoint answers the latest head of every node that ever had one.

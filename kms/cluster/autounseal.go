@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/seal"
@@ -15,12 +16,12 @@ import (
 // The seal configuration has the keys of providers that unseal, under its MAC. A rekey replaces the whole configuration, so it ends them all.
 
 func unsealUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetAutoUnseal] = gate.Reading(gate.Unchecked, getAutoUnseal)
-	all[kms.OpAddAutoUnseal] = gate.Changing(gate.Unchecked, addAutoUnseal, replayAutoUnseal, gate.Fresh, gate.Tells(unsealElements))
-	all[kms.OpRemoveAutoUnseal] = gate.Changing(gate.Unchecked, removeAutoUnseal, replayAutoUnseal, gate.Tells(unsealElements))
+	all[kms.OpGetAutoUnseal] = gate.Reading(nil, getAutoUnseal)
+	all[kms.OpAddAutoUnseal] = gate.Changing(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh, gate.Tells(unsealElements))
+	all[kms.OpRemoveAutoUnseal] = gate.Changing(nil, removeAutoUnseal, replayAutoUnseal, gate.Tells(unsealElements))
 }
 
-func unsealElements(_ *gate.Request, a *kms.AutoUnsealAnswer) []audit.Pair {
+func unsealElements(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair {
 	names := make([]string, len(a.Keys))
 	for i, k := range a.Keys {
 		names[i] = k.Name
@@ -47,16 +48,16 @@ func replayAutoUnseal(r *gate.Request, _ *gate.Records) (any, error) {
 	return getAutoUnseal(r, nil)
 }
 
-func unsealedBy(r *gate.Request, c seal.Config) *kms.AutoUnsealAnswer {
-	a := &kms.AutoUnsealAnswer{Keys: []kms.AutoUnsealKey{}}
+func unsealedBy(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
+	a := &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{}}
 	for _, w := range c.Wrappers {
-		a.Keys = append(a.Keys, kms.AutoUnsealKey{Name: w.Name, CreatedAt: kms.Time(w.Made), Void: w.Epoch != r.View.Epoch()})
+		a.Keys = append(a.Keys, ceremony.AutoUnsealKey{Name: w.Name, CreatedAt: kms.Time(w.Made), Void: w.Epoch != r.View.Epoch()})
 	}
 	return a
 }
 
 // addAutoUnseal makes this node's provider keep a key that unseals. The caller needs a threshold of the key shares.
-func addAutoUnseal(r *gate.Request, q *kms.AddAutoUnsealRequest) (*gate.Change, error) {
+func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
@@ -102,7 +103,7 @@ func ownKey(r *gate.Request, name string) bool {
 	return err == nil && r.View.KeyAnywhere(ref.Scope.Region, raw) != nil
 }
 
-func removeAutoUnseal(r *gate.Request, q *kms.RemoveAutoUnsealRequest) (*gate.Change, error) {
+func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}

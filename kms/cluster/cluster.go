@@ -34,21 +34,21 @@ func Bind(t *gate.Table) {
 }
 
 func clusterUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpReadMembers] = gate.Acting(gate.Unchecked, readMembers)
-	all[kms.OpGetClusterStatus] = gate.Acting(gate.Unchecked, clusterStatus)
-	all[kms.OpAllowMember] = gate.Acting(gate.Unchecked, allowMember)
-	all[kms.OpRemoveMember] = gate.Acting(gate.Unchecked, removeMember)
-	all[kms.OpPromoteMember] = gate.Acting(gate.Unchecked, promoteMember)
-	all[kms.OpDemoteMember] = gate.Acting(gate.Unchecked, demoteMember)
-	all[kms.OpTransferLeadership] = gate.Acting(gate.Unchecked, transferLeadership, gate.Tells(leaderElements))
-	all[kms.OpGetLevel] = gate.Acting(gate.Unchecked, getLevel)
-	all[kms.OpTakeLevel] = gate.Acting(gate.Unchecked, takeLevel)
+	all[kms.OpReadMembers] = gate.Acting(nil, readMembers)
+	all[kms.OpGetClusterStatus] = gate.Acting(nil, clusterStatus)
+	all[kms.OpAllowMember] = gate.Acting(nil, allowMember)
+	all[kms.OpRemoveMember] = gate.Acting(nil, removeMember)
+	all[kms.OpPromoteMember] = gate.Acting(nil, promoteMember)
+	all[kms.OpDemoteMember] = gate.Acting(nil, demoteMember)
+	all[kms.OpTransferLeadership] = gate.Acting(nil, transferLeadership, gate.Tells(leaderElements))
+	all[kms.OpGetLevel] = gate.Acting(nil, getLevel)
+	all[kms.OpTakeLevel] = gate.Acting(nil, takeLevel)
 	all[kms.OpHoldLevel] = gate.Acting(checkHoldLevel, holdLevel)
-	all[kms.OpSaveSnapshot] = gate.Acting(gate.Unchecked, saveSnapshot)
-	all[kms.OpStageSnapshot] = gate.Acting(gate.Unchecked, stageSnapshot)
-	all[kms.OpRestoreSnapshot] = gate.Acting(gate.Unchecked, restoreSnapshot, gate.Tells(restoreElements))
-	all[kms.OpReleaseRestored] = gate.Acting(gate.Unchecked, releaseRestored)
-	all[kms.OpSeal] = gate.Acting(gate.Unchecked, sealNodes, gate.Urgent, gate.Tells(sealElements))
+	all[kms.OpSaveSnapshot] = gate.Acting(nil, saveSnapshot)
+	all[kms.OpStageSnapshot] = gate.Acting(nil, stageSnapshot)
+	all[kms.OpRestoreSnapshot] = gate.Acting(nil, restoreSnapshot, gate.Tells(restoreElements))
+	all[kms.OpReleaseRestored] = gate.Acting(nil, releaseRestored)
+	all[kms.OpSeal] = gate.Acting(nil, sealNodes, gate.Urgent, gate.Tells(sealElements))
 }
 
 func sealElements(_ *gate.Request, a *kms.SealAnswer) []audit.Pair {
@@ -105,7 +105,7 @@ func transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLea
 }
 
 func leaderElements(_ *gate.Request, a *kms.TransferLeadershipAnswer) []audit.Pair {
-	return gate.Texts("leaderName", a.LeaderName)
+	return audit.Texts("leaderName", a.LeaderName)
 }
 
 func getLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {

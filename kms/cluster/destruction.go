@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
@@ -39,7 +40,7 @@ func answerCopies(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQue
 	return s.Cluster.Copies(), nil
 }
 
-func (l *lookups) destructionStatus(r *gate.Request, _ *kms.DestructionStatusRequest) (any, error) {
+func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
@@ -58,11 +59,11 @@ func (l *lookups) destructionStatus(r *gate.Request, _ *kms.DestructionStatusReq
 	if err != nil {
 		return nil, err
 	}
-	answer := &kms.DestructionStatusAnswer{Keys: make([]kms.DeletedKey, len(keys)), Others: others, Nodes: nodes}
+	answer := &ceremony.DestructionStatusAnswer{Keys: make([]ceremony.DeletedKey, len(keys)), Others: others, Nodes: nodes}
 	brought := r.View.BroughtAt()
 	for i, k := range keys {
 		d := &answer.Keys[i]
-		*d = kms.DeletedKey{ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), DeletedAt: kms.Time(k.At), InUse: k.InUse, Left: []kms.LeftCopy{}}
+		*d = ceremony.DeletedKey{ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), DeletedAt: kms.Time(k.At), InUse: k.InUse, Left: []ceremony.LeftCopy{}}
 		var until int64
 		d.Keyring, until = r.View.Keyring(k.Term)
 		d.KeyringUntil = timeOf(until)
@@ -74,20 +75,20 @@ func (l *lookups) destructionStatus(r *gate.Request, _ *kms.DestructionStatusReq
 }
 
 // left says which copies of a node are from before a key was deleted. Those of Raft may also have what a backup brought into the log since.
-func left(c *kms.Copies, deleted, brought int64) (all []kms.LeftCopy) {
+func left(c *ceremony.Copies, deleted, brought int64) (all []ceremony.LeftCopy) {
 	from := func(oldest, to int64) bool { return oldest > 0 && oldest <= to }
 	if from(c.Log, max(deleted, brought)) {
-		all = append(all, kms.LeftCopy{Node: c.Node, Copy: kms.CopyLog})
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyLog})
 	}
 	if from(c.Snapshots, max(deleted, brought)) {
-		all = append(all, kms.LeftCopy{Node: c.Node, Copy: kms.CopySnapshots})
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopySnapshots})
 	}
 	made := deleted + clockError.Milliseconds()
 	switch {
 	case from(c.Kept, made):
-		all = append(all, kms.LeftCopy{Node: c.Node, Copy: kms.CopyBackups})
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups})
 	case from(c.Backups, made):
-		all = append(all, kms.LeftCopy{Node: c.Node, Copy: kms.CopyBackups, Until: timeOf(deleted + c.Keep)})
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups, Until: timeOf(deleted + c.Keep)})
 	}
 	return all
 }
@@ -102,14 +103,14 @@ func timeOf(ms int64) *time.Time {
 
 // askCopies asks every node how old its copies are. If that is not known of a node, it is in the list of nodes, with the reason, and not among
 // the copies.
-func askCopies(r *gate.Request) (copies []kms.Copies, nodes []kms.NodeCopies, err error) {
+func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
 	members, err := r.Cluster.Members(r.Ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	own := make(chan kms.Copies, 1)
+	own := make(chan ceremony.Copies, 1)
 	go func() { own <- r.Cluster.Copies() }() // a disk may hang
-	take := func(c kms.Copies) bool { copies = append(copies, c); return true }
+	take := func(c ceremony.Copies) bool { copies = append(copies, c); return true }
 	if _, err := gate.AskMembers(r, questionCopies, &copiesQuestion{}, take); err != nil {
 		return nil, nil, err
 	}
@@ -120,8 +121,8 @@ func askCopies(r *gate.Request) (copies []kms.Copies, nodes []kms.NodeCopies, er
 	}
 	earlier := r.View.Earlier()
 	for _, m := range members {
-		n := kms.NodeCopies{Node: m.Name}
-		i := slices.IndexFunc(copies, func(c kms.Copies) bool { return c.Node == m.Name })
+		n := ceremony.NodeCopies{Node: m.Name}
+		i := slices.IndexFunc(copies, func(c ceremony.Copies) bool { return c.Node == m.Name })
 		switch {
 		case i >= 0 && !copies[i].Trouble:
 			c := copies[i]
@@ -137,11 +138,11 @@ func askCopies(r *gate.Request) (copies []kms.Copies, nodes []kms.NodeCopies, er
 		}
 		nodes = append(nodes, n)
 	}
-	slices.SortFunc(nodes, func(a, b kms.NodeCopies) int { return cmp.Compare(a.Node, b.Node) })
-	copies = slices.DeleteFunc(copies, func(c kms.Copies) bool {
+	slices.SortFunc(nodes, func(a, b ceremony.NodeCopies) int { return cmp.Compare(a.Node, b.Node) })
+	copies = slices.DeleteFunc(copies, func(c ceremony.Copies) bool {
 		return c.Trouble || !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == c.Node })
 	})
-	slices.SortFunc(copies, func(a, b kms.Copies) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(copies, func(a, b ceremony.Copies) int { return cmp.Compare(a.Node, b.Node) })
 	return copies, nodes, nil
 }
 

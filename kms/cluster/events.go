@@ -16,6 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
+	"github.com/lockstep-kms/lockstep/kms/turns"
 )
 
 // Each node searches its own file, and the node that got the request merges the results. It also decides what the caller may see, by the
@@ -39,12 +41,12 @@ const (
 // lookups bound how many look-ups run at a time, in all and for one account, since each costs every node disk and memory. Asking and
 // answering have separate queues: in a common one, nodes could wait for each other's answers for ever.
 type lookups struct {
-	asking    *gate.Queue // in the audit trails of all nodes
-	answering *gate.Queue // in this node's, for other members
+	asking    *turns.Queue // in the audit trails of all nodes
+	answering *turns.Queue // in this node's, for other members
 }
 
 func newLookups() *lookups {
-	return &lookups{gate.NewQueue(eventsRunning(), eventsAll, eventsAccount), gate.NewQueue(eventsRunning(), eventsAll, eventsAccount)}
+	return &lookups{turns.NewQueue(eventsRunning(), eventsAll, eventsAccount), turns.NewQueue(eventsRunning(), eventsAll, eventsAccount)}
 }
 
 func eventsRunning() int { return max(2, runtime.GOMAXPROCS(0)) }
@@ -55,7 +57,7 @@ func tooManyEvents() error {
 
 func (l *lookups) bind(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpLookupEvents] = gate.Reading(checkLookupEvents, l.lookUp)
-	all[kms.OpDestructionStatus] = gate.Reading(gate.Unchecked, l.destructionStatus)
+	all[kms.OpDestructionStatus] = gate.Reading(nil, l.destructionStatus)
 }
 
 // takeFilter reads a filter. Refusals name it as the query string does.
@@ -125,7 +127,7 @@ func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, erro
 		answer.Events[i] = h.Line
 	}
 	if next != nil {
-		answer.NextMarker = r.Marker(next.encode())
+		answer.NextMarker = paging.Marker(r, next.encode())
 	}
 	return answer, nil
 }
@@ -168,7 +170,7 @@ func eventsAskedFor(r *gate.Request, q *kms.LookupEventsRequest) (*eventsQuestio
 			return nil, err
 		}
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultEvents)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultEvents)
 	if err != nil || q.Marker == "" {
 		return ask, err
 	}
@@ -322,7 +324,7 @@ const placeSize = 24
 // decodePlace reads what encode wrote. One that names no place of any trail does no harm: places are compared, no more.
 func decodePlace(s string) (*eventPlace, error) {
 	if len(s) <= placeSize || len(s) > placeSize+256 {
-		return nil, gate.ErrMarker()
+		return nil, paging.ErrMarker()
 	}
 	n := func(i int) uint64 { return binary.BigEndian.Uint64([]byte(s[i:])) }
 	return &eventPlace{Node: s[placeSize:], Position: index.Position{Time: int64(n(0)), File: n(8), Offset: int64(n(16))}}, nil

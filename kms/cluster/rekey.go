@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/level"
@@ -38,13 +39,13 @@ const (
 )
 
 func rekeyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpRekey] = gate.Changing(checkRekey, rekey, replayRekey, gate.Fresh, gate.Tells(func(_ *gate.Request, a *kms.RekeyAnswer) []audit.Pair {
-		return gate.Texts("rekeyId", a.RekeyID)
+	all[kms.OpRekey] = gate.Changing(checkRekey, rekey, replayRekey, gate.Fresh, gate.Tells(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
+		return audit.Texts("rekeyId", a.RekeyID)
 	}))
-	all[kms.OpRekeyStatus] = gate.Reading(gate.Unchecked, rekeyStatus)
-	all[kms.OpRekeyProve] = gate.Changing(gate.Unchecked, proveShares, replayProve, gate.Fresh, gate.Tells(provenElements))
-	all[kms.OpRekeyFinish] = gate.Changing(gate.Unchecked, finishRekey, gate.Replay(replayed, finished), gate.Fresh, gate.Tells(finishElements))
-	all[kms.OpRekeyCancel] = gate.Changing(gate.Unchecked, cancelRekey, gate.Replay(replayed, gate.Nothing[kms.Rekey]), gate.Fresh, gate.Tells(
+	all[kms.OpRekeyStatus] = gate.Reading(nil, rekeyStatus)
+	all[kms.OpRekeyProve] = gate.Changing(nil, proveShares, replayProve, gate.Fresh, gate.Tells(provenElements))
+	all[kms.OpRekeyFinish] = gate.Changing(nil, finishRekey, gate.Replay(replayed, finished), gate.Fresh, gate.Tells(finishElements))
+	all[kms.OpRekeyCancel] = gate.Changing(nil, cancelRekey, gate.Replay(replayed, gate.Nothing[kms.Rekey]), gate.Fresh, gate.Tells(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 
@@ -54,17 +55,17 @@ func takeKeyShares(r *gate.Request, m *check.Member, v reflect.Value) error {
 	return m.Refuse("", v)
 }
 
-func provenElements(_ *gate.Request, a *kms.RekeyStatusAnswer) []audit.Pair {
+func provenElements(_ *gate.Request, a *ceremony.RekeyStatusAnswer) []audit.Pair {
 	p := a.Pending
 	if p == nil { // it ended before the request was repeated
 		return nil
 	}
-	return append(gate.Texts("rekeyId", p.RekeyID), audit.Int("proven", int64(len(p.Proven))), audit.Int("shares", int64(p.Shares)))
+	return append(audit.Texts("rekeyId", p.RekeyID), audit.Int("proven", int64(len(p.Proven))), audit.Int("shares", int64(p.Shares)))
 }
 
-func finishElements(_ *gate.Request, a *kms.RekeyFinishAnswer) []audit.Pair {
-	all := append(gate.Texts("rekeyId", a.RekeyID), audit.Int("threshold", int64(a.Threshold)), audit.Int("shares", int64(a.Shares)), audit.Int("unproven", int64(len(a.Missing))))
-	return gate.AppendList(all, "missed", a.Missed)
+func finishElements(_ *gate.Request, a *ceremony.RekeyFinishAnswer) []audit.Pair {
+	all := append(audit.Texts("rekeyId", a.RekeyID), audit.Int("threshold", int64(a.Threshold)), audit.Int("shares", int64(a.Shares)), audit.Int("unproven", int64(len(a.Missing))))
+	return audit.AppendList(all, "missed", a.Missed)
 }
 
 func texts(shares []kms.SensitiveString) []string {
@@ -75,7 +76,7 @@ func texts(shares []kms.SensitiveString) []string {
 	return all
 }
 
-func checkRekey(_ *gate.Request, q *kms.RekeyRequest) error {
+func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 	if len(q.Recipients) > 0 {
 		if _, err := recipient.Parse(q.Recipients); err != nil {
 			return err
@@ -88,7 +89,7 @@ func checkRekey(_ *gate.Request, q *kms.RekeyRequest) error {
 }
 
 // rekey makes a set of shares that is to take over, for callers with a threshold of the present ones.
-func rekey(r *gate.Request, q *kms.RekeyRequest) (*gate.Change, error) {
+func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
@@ -100,11 +101,11 @@ func rekey(r *gate.Request, q *kms.RekeyRequest) (*gate.Change, error) {
 		return nil, err
 	case pending != nil:
 		return nil, kms.Errorf(kms.CodeConflict, "The rekey %s is under way since %s: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
-			pending.ID, gate.Stamp(kms.Time(pending.Created)))
+			pending.ID, audit.Stamp(kms.Time(pending.Created)))
 	}
 	if staged := r.View.StagedAt(); staged > r.LogNow()-restorePause.Milliseconds() {
 		return nil, kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. If that was given up, begin the rekey %d minutes later.",
-			gate.Stamp(kms.Time(staged)), int(restorePause.Minutes()))
+			audit.Stamp(kms.Time(staged)), int(restorePause.Minutes()))
 	}
 	present, guard, err := r.View.SealConfig()
 	if err != nil {
@@ -129,7 +130,7 @@ func rekey(r *gate.Request, q *kms.RekeyRequest) (*gate.Change, error) {
 	if pending.Config, err = next.Encode(); err != nil {
 		return nil, err
 	}
-	answer := &kms.RekeyAnswer{RekeyID: pending.ID, Threshold: q.Threshold}
+	answer := &ceremony.RekeyAnswer{RekeyID: pending.ID, Threshold: q.Threshold}
 	if len(q.Recipients) == 0 {
 		for _, s := range shares {
 			answer.Shares = append(answer.Shares, kms.SensitiveString(s))
@@ -166,8 +167,8 @@ func encrypt(pending *kms.Rekey, recipients []string, shares []secret.Bytes) err
 }
 
 // begun answers from the record of shares that are encrypted.
-func begun(pending *kms.Rekey, next seal.Config) *kms.RekeyAnswer {
-	answer := &kms.RekeyAnswer{RekeyID: pending.ID, Threshold: int(next.Threshold)}
+func begun(pending *kms.Rekey, next seal.Config) *ceremony.RekeyAnswer {
+	answer := &ceremony.RekeyAnswer{RekeyID: pending.ID, Threshold: int(next.Threshold)}
 	for _, file := range pending.Encrypted {
 		answer.Shares = append(answer.Shares, kms.SensitiveString(file))
 	}
@@ -217,12 +218,12 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	return statusOf(r)
 }
 
-func statusOf(r *gate.Request) (*kms.RekeyStatusAnswer, error) {
+func statusOf(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
 	present, _, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
-	answer := &kms.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares), OldKeys: oldKeys(r.View)}
+	answer := &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares), OldKeys: oldKeys(r.View)}
 	pending, err := r.View.Rekey()
 	if err != nil || pending == nil {
 		return answer, err
@@ -232,8 +233,8 @@ func statusOf(r *gate.Request) (*kms.RekeyStatusAnswer, error) {
 	return answer, err
 }
 
-func described(pending *kms.Rekey, next seal.Config) *kms.PendingRekey {
-	p := &kms.PendingRekey{RekeyID: pending.ID, CreatedAt: kms.Time(pending.Created), Threshold: int(next.Threshold), Shares: int(next.Shares), SharesOnly: pending.SharesOnly, Proven: []int{},
+func described(pending *kms.Rekey, next seal.Config) *ceremony.PendingRekey {
+	p := &ceremony.PendingRekey{RekeyID: pending.ID, CreatedAt: kms.Time(pending.Created), Threshold: int(next.Threshold), Shares: int(next.Shares), SharesOnly: pending.SharesOnly, Proven: []int{},
 		Recipients: pending.Recipients, EncryptedShares: pending.Encrypted}
 	for _, x := range pending.Proven {
 		p.Proven = append(p.Proven, int(x))
@@ -269,7 +270,7 @@ func prove(pending *kms.Rekey, next seal.Config, shares []kms.SensitiveString) e
 }
 
 // proveShares notes whose shares are good. They are kept nowhere.
-func proveShares(r *gate.Request, q *kms.KeySharesRequest) (*gate.Change, error) {
+func proveShares(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
 	pending, next, err := pendingRekey(r)
 	if err != nil {
 		return nil, err
@@ -282,7 +283,7 @@ func proveShares(r *gate.Request, q *kms.KeySharesRequest) (*gate.Change, error)
 		return nil, err
 	}
 	ref := r.View.IDs().Rekey()
-	c := &gate.Change{Event: "rekey.proven", Answer: &kms.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares), Pending: described(pending, next), OldKeys: oldKeys(r.View)}}
+	c := &gate.Change{Event: "rekey.proven", Answer: &ceremony.RekeyStatusAnswer{Threshold: int(present.Threshold), Shares: int(present.Shares), Pending: described(pending, next), OldKeys: oldKeys(r.View)}}
 	c.Guard(r.View.Guard(ref))
 	return c, c.Put(r, ref, pending)
 }
@@ -312,7 +313,7 @@ func endRekey(r *gate.Request, event string, pending *kms.Rekey, tookOver int64,
 }
 
 // finishRekey puts the configuration that is to follow in the place of the present one.
-func finishRekey(r *gate.Request, q *kms.KeySharesRequest) (*gate.Change, error) {
+func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, error) {
 	pending, next, err := pendingRekey(r)
 	if err != nil {
 		return nil, err
@@ -332,7 +333,7 @@ func finishRekey(r *gate.Request, q *kms.KeySharesRequest) (*gate.Change, error)
 		return nil, err
 	}
 	pending.AutoUnseal = namesOf(present)
-	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &kms.RekeyFinishAnswer{RekeyID: pending.ID, Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: missing(pending, next), Missed: given.missed,
+	c, err := endRekey(r, "rekey.finished", pending, r.LogNow(), &ceremony.RekeyFinishAnswer{RekeyID: pending.ID, Threshold: int(next.Threshold), Shares: int(next.Shares), Missing: missing(pending, next), Missed: given.missed,
 		AutoUnsealEnded: pending.AutoUnseal})
 	if err == nil {
 		c.Guard(guard)
@@ -342,8 +343,8 @@ func finishRekey(r *gate.Request, q *kms.KeySharesRequest) (*gate.Change, error)
 }
 
 // finished answers from the configuration that took over.
-func finished(r *gate.Request, ended *kms.Rekey) *kms.RekeyFinishAnswer {
-	answer := &kms.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal}
+func finished(r *gate.Request, ended *kms.Rekey) *ceremony.RekeyFinishAnswer {
+	answer := &ceremony.RekeyFinishAnswer{RekeyID: ended.ID, AutoUnsealEnded: ended.AutoUnseal}
 	if present, _, err := r.View.SealConfig(); err == nil {
 		answer.Threshold, answer.Shares, answer.Missing = int(present.Threshold), int(present.Shares), missing(ended, present)
 	}

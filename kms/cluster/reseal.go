@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/level"
 )
@@ -125,11 +126,11 @@ func errBroken(all []fsm.Ref) error {
 }
 
 // oldKeys says why keys that a rekey has replaced are still there; nil when there are none.
-func oldKeys(v *catalog.View) *kms.OldKeys {
+func oldKeys(v *catalog.View) *ceremony.OldKeys {
 	end, _ := v.TermsEnd()
 	if end == 0 {
 		return nil
 	}
 	all, old := v.SealedRecords()
-	return &kms.OldKeys{Records: old, Of: all, Until: kms.Time(end)}
+	return &ceremony.OldKeys{Records: old, Of: all, Until: kms.Time(end)}
 }

@@ -14,12 +14,12 @@ import (
 )
 
 func settingUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetSetting] = gate.Reading(gate.Unchecked, getSetting)
-	all[kms.OpPutSetting] = gate.Changing(gate.Unchecked, putSetting, replaySetting, gate.Tells(settingElements))
+	all[kms.OpGetSetting] = gate.Reading(nil, getSetting)
+	all[kms.OpPutSetting] = gate.Changing(nil, putSetting, replaySetting, gate.Tells(settingElements))
 }
 
 func settingElements(_ *gate.Request, a *kms.SettingAnswer) []audit.Pair {
-	return gate.Texts("name", a.Name, "value", a.Value)
+	return audit.Texts("name", a.Name, "value", a.Value)
 }
 
 func takeSetting(r *gate.Request, member, name string) error {

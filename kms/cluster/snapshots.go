@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
@@ -12,12 +13,12 @@ func saveSnapshot(_ context.Context, r *gate.Request, _ *kms.Empty) (any, uint64
 	return r.Cluster.SaveSnapshot(), 0, nil
 }
 
-func stageSnapshot(ctx context.Context, r *gate.Request, q *kms.StageSnapshotRequest) (any, uint64, error) {
+func stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapshotRequest) (any, uint64, error) {
 	index, err := r.Cluster.StageSnapshot(ctx, q)
 	return &kms.Empty{}, index, err
 }
 
-func restoreSnapshot(ctx context.Context, r *gate.Request, q *kms.RestoreSnapshotRequest) (any, uint64, error) {
+func restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSnapshotRequest) (any, uint64, error) {
 	answer, index, err := r.Cluster.RestoreSnapshot(ctx, q)
 	if err != nil {
 		return nil, 0, err
@@ -25,14 +26,14 @@ func restoreSnapshot(ctx context.Context, r *gate.Request, q *kms.RestoreSnapsho
 	return answer, index, nil
 }
 
-func restoreElements(_ *gate.Request, a *kms.RestoreSnapshotAnswer) []audit.Pair {
+func restoreElements(_ *gate.Request, a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
 	return RestoreElements(a)
 }
 
 // RestoreElements is what the audit trail says of a restore: how old the state is, and how many rights came back that had been taken away.
-func RestoreElements(a *kms.RestoreSnapshotAnswer) []audit.Pair {
+func RestoreElements(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
 	return []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)), audit.Int("keys", int64(a.Keys)),
-		audit.Int("unreadable", int64(a.Unreadable)), audit.Int("revived", int64(len(a.Revived)+a.Others)), {Key: "at", Value: gate.Stamp(a.At)}}
+		audit.Int("unreadable", int64(a.Unreadable)), audit.Int("revived", int64(len(a.Revived)+a.Others)), {Key: "at", Value: audit.Stamp(a.At)}}
 }
 
 func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {

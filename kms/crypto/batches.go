@@ -14,15 +14,16 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/material"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 	"github.com/lockstep-kms/lockstep/secret"
 )
 
 func batchUses(all map[*kms.Operation]*gate.Use) {
 	symmetric := gate.Knows(func(_ *gate.Facts, name string) (policy.Values, bool) { return ofAlgorithm(name, "") })
-	all[kms.OpEncrypt].Or(gate.Reading(gate.Unchecked, encryptBatch, gate.Itemized, symmetric))
-	all[kms.OpDecrypt].Or(gate.Reading(gate.Unchecked, decryptBatch, gate.Itemized, symmetric))
-	all[kms.OpGenerateDataKey].Or(gate.Reading(gate.Unchecked, dataKeyBatch, gate.Itemized, symmetric))
-	all[kms.OpGenerateDataKeyWithoutPlaintext].Or(gate.Reading(gate.Unchecked, dataKeyBatch, gate.Itemized, symmetric))
+	all[kms.OpEncrypt].Or(gate.Reading(nil, encryptBatch, gate.Itemized, symmetric))
+	all[kms.OpDecrypt].Or(gate.Reading(nil, decryptBatch, gate.Itemized, symmetric))
+	all[kms.OpGenerateDataKey].Or(gate.Reading(nil, dataKeyBatch, gate.Itemized, symmetric))
+	all[kms.OpGenerateDataKeyWithoutPlaintext].Or(gate.Reading(nil, dataKeyBatch, gate.Itemized, symmetric))
 }
 
 func encryptBatch(r *gate.Request, q *kms.EncryptBatchRequest) (any, error) {
@@ -193,7 +194,7 @@ func (b *batch) parts() (parts []gate.Part) {
 	}
 	for _, s := range subjects {
 		pairings := of[s]
-		for entries := gate.Each(pairings, (*pairing).entry); len(entries) > 0; {
+		for entries := paging.Each(pairings, (*pairing).entry); len(entries) > 0; {
 			contexts, n := audit.FirstEntries("contexts", entries)
 			parts = append(parts, partOf(s.Resource, pairings[:n], contexts))
 			entries, pairings = entries[n:], pairings[n:]

@@ -43,7 +43,7 @@ func Bind(t *gate.Table) {
 }
 
 func cryptoUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpEncrypt] = gate.Reading(gate.Unchecked, encrypt, keys.Makes("kms:Encrypt"), gate.Asks(ofEncrypt))
+	all[kms.OpEncrypt] = gate.Reading(nil, encrypt, keys.Makes("kms:Encrypt"), gate.Asks(ofEncrypt))
 	all[kms.OpDecrypt] = gate.Reading(checkDecrypt, decrypt, gate.Asks(ofDecrypt))
 	all[kms.OpReEncrypt] = gate.Reading(checkReEncrypt, reEncrypt, keys.Makes("kms:ReEncryptTo"), gate.Asks(ofReEncrypt))
 	all[kms.OpGenerateRandom] = gate.Reading(checkRandom, random)

@@ -14,10 +14,10 @@ import (
 )
 
 func dataKeyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGenerateDataKey] = gate.Reading(gate.Unchecked, dataKey, keys.Makes("kms:GenerateDataKey"), gate.Asks(ofDataKey))
-	all[kms.OpGenerateDataKeyWithoutPlaintext] = gate.Reading(gate.Unchecked, dataKey, keys.Makes("kms:GenerateDataKeyWithoutPlaintext"), gate.Asks(ofDataKey))
-	all[kms.OpGenerateDataKeyPair] = gate.Reading(gate.Unchecked, dataKeyPair, keys.Makes("kms:GenerateDataKeyPair"), gate.Asks(ofDataKeyPair))
-	all[kms.OpGenerateDataKeyPairWithoutPlaintext] = gate.Reading(gate.Unchecked, dataKeyPair, keys.Makes("kms:GenerateDataKeyPairWithoutPlaintext"), gate.Asks(ofDataKeyPair))
+	all[kms.OpGenerateDataKey] = gate.Reading(nil, dataKey, keys.Makes("kms:GenerateDataKey"), gate.Asks(ofDataKey))
+	all[kms.OpGenerateDataKeyWithoutPlaintext] = gate.Reading(nil, dataKey, keys.Makes("kms:GenerateDataKeyWithoutPlaintext"), gate.Asks(ofDataKey))
+	all[kms.OpGenerateDataKeyPair] = gate.Reading(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPair"), gate.Asks(ofDataKeyPair))
+	all[kms.OpGenerateDataKeyPairWithoutPlaintext] = gate.Reading(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPairWithoutPlaintext"), gate.Asks(ofDataKeyPair))
 }
 
 func ofDataKey(_ *gate.Facts, _ *kms.GenerateDataKeyRequest, name string) (policy.Values, bool) {

@@ -15,15 +15,15 @@ import (
 )
 
 func signUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpSign] = gate.Reading(gate.Unchecked, sign, gate.Asks(ofSign))
-	all[kms.OpVerify] = gate.Reading(gate.Unchecked, verify, gate.Asks(ofVerify))
-	all[kms.OpGenerateMac] = gate.Reading(gate.Unchecked, generateMac, gate.Has("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
-	all[kms.OpVerifyMac] = gate.Reading(gate.Unchecked, verifyMac, gate.Has("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
-	all[kms.OpGetPublicKey] = gate.Reading(gate.Unchecked, getPublicKey)
-	all[kms.OpDeriveSharedSecret] = gate.Reading(gate.Unchecked, deriveSharedSecret,
+	all[kms.OpSign] = gate.Reading(nil, sign, gate.Asks(ofSign))
+	all[kms.OpVerify] = gate.Reading(nil, verify, gate.Asks(ofVerify))
+	all[kms.OpGenerateMac] = gate.Reading(nil, generateMac, gate.Has("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpVerifyMac] = gate.Reading(nil, verifyMac, gate.Has("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpGetPublicKey] = gate.Reading(nil, getPublicKey)
+	all[kms.OpDeriveSharedSecret] = gate.Reading(nil, deriveSharedSecret,
 		gate.Has("kms:keyagreementalgorithm", func(q *kms.DeriveSharedSecretRequest) string { return string(q.KeyAgreementAlgorithm) }))
-	all[kms.OpEncapsulate] = gate.Reading(gate.Unchecked, encapsulate)
-	all[kms.OpDecapsulate] = gate.Reading(gate.Unchecked, decapsulate)
+	all[kms.OpEncapsulate] = gate.Reading(nil, encapsulate)
+	all[kms.OpDecapsulate] = gate.Reading(nil, decapsulate)
 }
 
 // The condition keys of each.

@@ -61,10 +61,10 @@ func transitUses(all map[*kms.Operation]*gate.Use) {
 		all[op].Or(gate.Reading(checkTransit, read, gate.Knows(ofTransit)))
 	}
 	for _, op := range []*kms.Operation{kms.OpSign, kms.OpVerify} {
-		all[op].Or(gate.Reading(gate.Unchecked, transitSignature, gate.Asks(ofTransitSignature)))
+		all[op].Or(gate.Reading(nil, transitSignature, gate.Asks(ofTransitSignature)))
 	}
 	for _, op := range []*kms.Operation{kms.OpGenerateMac, kms.OpVerifyMac} {
-		all[op].Or(gate.Reading(gate.Unchecked, transitMac, gate.Knows(ofTransitMac)))
+		all[op].Or(gate.Reading(nil, transitMac, gate.Knows(ofTransitMac)))
 	}
 }
 

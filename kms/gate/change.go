@@ -85,8 +85,8 @@ func (r *Request) change(ctx context.Context) (any, error) {
 			return nil, err
 		}
 		if leave == nil && len(txn.Writes) > 0 {
-			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); met || r.lanes.busy(ref) {
-				if leave, err = r.lanes.enter(patience, r.Principal.Account, ref); err != nil {
+			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); met || r.lanes.Busy(ref) {
+				if leave, err = r.lanes.Enter(patience, r.Principal.Account, ref); err != nil {
 					return nil, err
 				}
 				r.look() // others came first meanwhile

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 )
 
@@ -56,14 +57,14 @@ type Cluster interface {
 	TakeLevel(ctx context.Context) (index uint64, err error)
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
 	// SaveSnapshot returns a backup of the state that this node has now.
-	SaveSnapshot() *kms.SnapshotAnswer
+	SaveSnapshot() *ceremony.SnapshotAnswer
 	// StageSnapshot brings a part of a backup to the cluster, RestoreSnapshot puts the staged state in the place of the cluster's, and
 	// ReleaseRestored lets what is due of a restored state be done.
-	StageSnapshot(ctx context.Context, q *kms.StageSnapshotRequest) (index uint64, err error)
-	RestoreSnapshot(ctx context.Context, q *kms.RestoreSnapshotRequest) (answer *kms.RestoreSnapshotAnswer, index uint64, err error)
+	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
+	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
 	ReleaseRestored(ctx context.Context) (index uint64, err error)
 	// Copies says how far back the copies of records go that this node keeps.
-	Copies() kms.Copies
+	Copies() ceremony.Copies
 	// Ask puts a question to the other members, whose services answer it with Gate.Answer, and returns what
 	// they answered within a second, and how many did not.
 	Ask(ctx context.Context, question []byte) (answers [][]byte, silent int)

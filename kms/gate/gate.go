@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/turns"
 	"github.com/lockstep-kms/lockstep/trace"
 )
 
@@ -27,8 +28,8 @@ const (
 type Gate struct {
 	Config
 	*Table
-	heavy *Queue
-	lanes *lanes // order changes that conflicted
+	heavy *turns.Queue
+	lanes *turns.Lanes // order changes that conflicted
 	told  *refusalLines
 }
 
@@ -53,7 +54,7 @@ func New(c Config, t *Table) *Gate {
 		c.Observer = unobserved{}
 	}
 	t.read()
-	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), lanes: newLanes(), told: newRefusalLines(c.Now)}
+	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), lanes: turns.NewLanes(), told: newRefusalLines(c.Now)}
 }
 
 // Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit record.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/material"
+	"github.com/lockstep-kms/lockstep/kms/turns"
 	"github.com/lockstep-kms/lockstep/secret"
 )
 
@@ -31,7 +32,9 @@ func (r *Request) Generate(spec kms.KeySpec) (secret.Bytes, error) {
 
 // newHeavyWork bounds how many requests make RSA keys, which takes seconds of a core. They must leave cores and places to other
 // requests, and one account must leave turns to the others.
-func newHeavyWork() *Queue { return NewQueue(max(1, runtime.GOMAXPROCS(0)/2), heavyAll, heavyAccount) }
+func newHeavyWork() *turns.Queue {
+	return turns.NewQueue(max(1, runtime.GOMAXPROCS(0)/2), heavyAll, heavyAccount)
+}
 
 // EnterHeavy waits for its turn to make a key of the spec, if that takes long.
 func (r *Request) EnterHeavy(spec kms.KeySpec) (leave func(), err error) {

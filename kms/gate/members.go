@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/check"
 )
@@ -83,7 +84,7 @@ func TakeShape(r *Request, m *check.Member, v reflect.Value) error {
 	case reflect.Bool:
 		r.NoteTrue(m.Name, v.Bool())
 	case reflect.Struct:
-		r.Note(m.Name, Stamp(v.Interface().(time.Time)))
+		r.Note(m.Name, audit.Stamp(v.Interface().(time.Time)))
 	case reflect.Slice:
 		words := make([]string, 0, v.Len())
 		for i := range v.Len() {

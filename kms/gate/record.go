@@ -96,7 +96,7 @@ const eventWithheld = "AnswerWithheld"
 func (r *Request) withheld(err error) error {
 	return r.Audit.Append(&audit.Record{Time: r.Now(), Source: systemSource, Name: eventWithheld, Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
 		Identity: audit.Identity{Type: "Service", PrincipalID: r.Node}, Recipient: r.Scope.Account, Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.served.Request.Trace.String(),
-		Details: Texts("eventID", kms.UUID(r.eventID), "requestID", r.Call.RequestID, "eventName", r.Op.Name, "errorCode", string(kms.CodeOf(err)))})
+		Details: audit.Texts("eventID", kms.UUID(r.eventID), "requestID", r.Call.RequestID, "eventName", r.Op.Name, "errorCode", string(kms.CodeOf(err)))})
 }
 
 // Note adds a parameter to the audit record unless it is empty. The record cuts what is long.
@@ -122,7 +122,7 @@ func (r *Recorded) NoteMap(key string, object map[string]string) {
 
 // NoteList adds an array of words to the audit record unless it is empty.
 func NoteList[T ~string](r *Request, key string, words []T) {
-	r.Parameters = AppendList(r.Parameters, key, words)
+	r.Parameters = audit.AppendList(r.Parameters, key, words)
 }
 
 // NoteEntries adds an array of objects to the audit record unless it is empty.
@@ -193,23 +193,10 @@ func (r *Request) elements(answer any) []audit.Pair {
 	case r.use.elements != nil:
 		return r.use.elements(r, answer)
 	case r.Op.Mutates:
-		return Texts("keyId", r.KeyFound())
+		return audit.Texts("keyId", r.KeyFound())
 	}
 	return nil
 }
-
-// Texts are pairs of names and values, without those that are empty; nil when all are.
-func Texts(namesAndValues ...string) (all []audit.Pair) {
-	for i := 0; i < len(namesAndValues); i += 2 {
-		if value := namesAndValues[i+1]; value != "" {
-			all = append(all, audit.Pair{Key: namesAndValues[i], Value: value})
-		}
-	}
-	return all
-}
-
-// Stamp is a time as audit records have it.
-func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // KeyFound is the ARN of the key that the call was about: CloudTrail tells it also where the answer does not.
 func (r *Request) KeyFound() string {
@@ -219,12 +206,4 @@ func (r *Request) KeyFound() string {
 		}
 	}
 	return ""
-}
-
-// AppendList adds an array of words under a name, unless it is empty.
-func AppendList[T ~string](all []audit.Pair, key string, words []T) []audit.Pair {
-	if len(words) == 0 {
-		return all
-	}
-	return append(all, audit.List(key, words))
 }

@@ -194,7 +194,7 @@ func Acting[Q any](check func(*Request, *Q) error, act func(context.Context, *Re
 }
 
 // typed refuses a request of another type, or with members that do not fit their tags. So check, and what runs after it, can rely on
-// both. Rules between members are left to check.
+// both. Rules between members are left to check, which may be nil.
 func typed[Q any](check func(*Request, *Q) error) func(*Request) error {
 	return func(r *Request) error {
 		q, ok := r.Call.Request.(*Q)
@@ -210,15 +210,12 @@ func typed[Q any](check func(*Request, *Q) error) func(*Request) error {
 				}
 			}
 		}
-		if first != nil {
+		if first != nil || check == nil {
 			return first
 		}
 		return check(r, q)
 	}
 }
-
-// Unchecked is the check of requests that need none beyond their tags.
-func Unchecked[Q any](*Request, *Q) error { return nil }
 
 // OrElse returns a number of the request, or the default.
 func OrElse(given *int, otherwise int) int {

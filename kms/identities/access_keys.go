@@ -12,11 +12,11 @@ import (
 )
 
 func accessKeyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateAccessKey] = gate.Changing(gate.Unchecked, createAccessKey, replayAccessKey, gate.Tells(accessKeyElements))
-	all[kms.OpListAccessKeys] = gate.Reading(gate.Unchecked, listAccessKeys)
-	all[kms.OpUpdateAccessKey] = gate.Changing(gate.Unchecked, updateAccessKey, replayAccessKey)
-	all[kms.OpDeleteAccessKey] = gate.Changing(gate.Unchecked, deleteAccessKey, replayNoAccessKey)
-	all[kms.OpGetAccessKeyLastUsed] = gate.Reading(gate.Unchecked, accessKeyLastUsed)
+	all[kms.OpCreateAccessKey] = gate.Changing(nil, createAccessKey, replayAccessKey, gate.Tells(accessKeyElements))
+	all[kms.OpListAccessKeys] = gate.Reading(nil, listAccessKeys)
+	all[kms.OpUpdateAccessKey] = gate.Changing(nil, updateAccessKey, replayAccessKey)
+	all[kms.OpDeleteAccessKey] = gate.Changing(nil, deleteAccessKey, replayNoAccessKey)
+	all[kms.OpGetAccessKeyLastUsed] = gate.Reading(nil, accessKeyLastUsed)
 }
 
 // self returns whose access keys a request is about: the caller's when it names nobody, as at AWS.

@@ -11,9 +11,9 @@ import (
 // An alias names an account to its own people and tools. It is no name in the cluster: that another account has the same is
 // nobody's business, so no refusal tells it.
 func accountAliasUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateAccountAlias] = gate.Changing(gate.Unchecked, createAccountAlias, replayAccountAlias)
-	all[kms.OpListAccountAliases] = gate.Reading(gate.Unchecked, listAccountAliases)
-	all[kms.OpDeleteAccountAlias] = gate.Changing(gate.Unchecked, deleteAccountAlias, replayAccountAlias)
+	all[kms.OpCreateAccountAlias] = gate.Changing(nil, createAccountAlias, replayAccountAlias)
+	all[kms.OpListAccountAliases] = gate.Reading(nil, listAccountAliases)
+	all[kms.OpDeleteAccountAlias] = gate.Changing(nil, deleteAccountAlias, replayAccountAlias)
 }
 
 // callersAccount returns the account of an allowed caller.

@@ -11,14 +11,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func accountUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetCallerIdentity] = gate.Reading(gate.Unchecked, callerIdentity)
-	all[kms.OpGetCallerIdentity].Or(gate.Reading(gate.Unchecked, describeToken))
-	all[kms.OpCreateAccount] = gate.Changing(gate.Unchecked, createAccount, replayCreateAccount, gate.Tells(createdAccountElements))
-	all[kms.OpListAccounts] = gate.Reading(gate.Unchecked, listAccounts)
-	all[kms.OpDisableAccount] = gate.Changing(gate.Unchecked, disableAccount, replayAccount, gate.Tells(accountElements))
+	all[kms.OpGetCallerIdentity] = gate.Reading(nil, callerIdentity)
+	all[kms.OpGetCallerIdentity].Or(gate.Reading(nil, describeToken))
+	all[kms.OpCreateAccount] = gate.Changing(nil, createAccount, replayCreateAccount, gate.Tells(createdAccountElements))
+	all[kms.OpListAccounts] = gate.Reading(nil, listAccounts)
+	all[kms.OpDisableAccount] = gate.Changing(nil, disableAccount, replayAccount, gate.Tells(accountElements))
 }
 
 func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
@@ -29,11 +30,11 @@ func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
 }
 
 func createdAccountElements(_ *gate.Request, a *kms.CreateAccountAnswer) []audit.Pair {
-	return gate.Texts("accountId", a.Account.AccountID, "accessKeyId", a.AccessKeyID)
+	return audit.Texts("accountId", a.Account.AccountID, "accessKeyId", a.AccessKeyID)
 }
 
 func accountElements(_ *gate.Request, a *kms.AccountAnswer) []audit.Pair {
-	return gate.Texts("accountId", a.Account.AccountID)
+	return audit.Texts("accountId", a.Account.AccountID)
 }
 
 func accountEntry(a *kms.Account) kms.AccountEntry {
@@ -160,11 +161,11 @@ func listAccounts(r *gate.Request, q *kms.ListRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, 100)
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
 	if err != nil {
 		return nil, err
 	}
-	shown, next := gate.Cut(p, r.View.Accounts(p.After, p.Read), func(a *catalog.Account) string { return a.ID })
+	shown, next := paging.Cut(p, r.View.Accounts(p.After, p.Read), func(a *catalog.Account) string { return a.ID })
 	return &kms.ListAccountsAnswer{NextMarker: next,
-		Accounts: gate.Each(shown, func(a *catalog.Account) kms.AccountEntry { return accountEntry(&a.Account) })}, nil
+		Accounts: paging.Each(shown, func(a *catalog.Account) kms.AccountEntry { return accountEntry(&a.Account) })}, nil
 }

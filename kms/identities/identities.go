@@ -17,6 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // Limits of AWS IAM. https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_iam-quotas.html
@@ -252,16 +253,16 @@ func listIdentities(r *gate.Request, s *identityType, q *kms.ListRequest) (all [
 	if err := r.AllowAll(); err != nil {
 		return nil, "", err
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
 	if err != nil {
 		return nil, "", err
 	}
-	shown, next := gate.Cut(p, r.View.Identities(r.Scope.Account, s.kind, p.After, p.Read), (*catalog.Identity).Key)
+	shown, next := paging.Cut(p, r.View.Identities(r.Scope.Account, s.kind, p.After, p.Read), (*catalog.Identity).Key)
 	return identityEntries(r, shown), next, nil
 }
 
 func identityEntries(r *gate.Request, all []*catalog.Identity) []kms.IdentityEntry {
-	return gate.Each(all, func(i *catalog.Identity) kms.IdentityEntry { return identityEntry(r, &i.Identity) })
+	return paging.Each(all, func(i *catalog.Identity) kms.IdentityEntry { return identityEntry(r, &i.Identity) })
 }
 
 // editIdentity changes a named identity. Unless edit gives the change an answer, it has none.

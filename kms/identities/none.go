@@ -7,19 +7,19 @@ import (
 
 // awsUses binds the operations that only AWS's clients ask for, see kms.AWSOperations.
 func awsUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpListUserTags] = gate.Reading(gate.Unchecked, getIdentity(user), naming(user))
-	all[kms.OpListRoleTags] = gate.Reading(gate.Unchecked, getIdentity(role), naming(role))
-	all[kms.OpListPolicyTags] = gate.Reading(gate.Unchecked, getPolicy)
-	all[kms.OpListOIDCProviderTags] = gate.Reading(gate.Unchecked, getProvider(kms.ProviderOIDC))
-	all[kms.OpUpdateRoleDescription] = gate.Changing(gate.Unchecked, updateRole, replayIdentity, gate.Tells(roleElements))
-	all[kms.OpListInstanceProfilesForRole] = gate.Reading(gate.Unchecked, noneOf(role), naming(role))
+	all[kms.OpListUserTags] = gate.Reading(nil, getIdentity(user), naming(user))
+	all[kms.OpListRoleTags] = gate.Reading(nil, getIdentity(role), naming(role))
+	all[kms.OpListPolicyTags] = gate.Reading(nil, getPolicy)
+	all[kms.OpListOIDCProviderTags] = gate.Reading(nil, getProvider(kms.ProviderOIDC))
+	all[kms.OpUpdateRoleDescription] = gate.Changing(nil, updateRole, replayIdentity, gate.Tells(roleElements))
+	all[kms.OpListInstanceProfilesForRole] = gate.Reading(nil, noneOf(role), naming(role))
 	for _, op := range []*kms.Operation{kms.OpListMFADevices, kms.OpListSigningCertificates, kms.OpListSSHPublicKeys, kms.OpListServiceSpecificCredentials} {
-		all[op] = gate.Reading(gate.Unchecked, noneOfUser)
+		all[op] = gate.Reading(nil, noneOfUser)
 	}
 	for _, op := range []*kms.Operation{kms.OpGetLoginProfile, kms.OpDeleteLoginProfile} {
-		all[op] = gate.Reading(gate.Unchecked, noPassword)
+		all[op] = gate.Reading(nil, noPassword)
 	}
-	all[kms.OpListVirtualMFADevices] = gate.Reading(gate.Unchecked, none)
+	all[kms.OpListVirtualMFADevices] = gate.Reading(nil, none)
 }
 
 // none answers that the account has nothing of the kind.

@@ -16,35 +16,36 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 const typePolicy = "AWS::IAM::Policy"
 
 func managedPolicyUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpCreatePolicy] = gate.Changing(checkCreatePolicy, createPolicy, replayManaged, gate.Tells(managedPolicyElements))
-	all[kms.OpGetPolicy] = gate.Reading(gate.Unchecked, getPolicy)
-	all[kms.OpListPolicies] = gate.Reading(gate.Unchecked, listManaged)
-	all[kms.OpDeletePolicy] = gate.Changing(gate.Unchecked, deletePolicy, replayManagedDone)
+	all[kms.OpGetPolicy] = gate.Reading(nil, getPolicy)
+	all[kms.OpListPolicies] = gate.Reading(nil, listManaged)
+	all[kms.OpDeletePolicy] = gate.Changing(nil, deletePolicy, replayManagedDone)
 	all[kms.OpCreatePolicyVersion] = gate.Changing(checkNewVersion, createVersion, replayVersion, gate.Tells(versionElements))
-	all[kms.OpGetPolicyVersion] = gate.Reading(gate.Unchecked, getVersion)
-	all[kms.OpListPolicyVersions] = gate.Reading(gate.Unchecked, listVersions)
-	all[kms.OpSetDefaultPolicyVersion] = gate.Changing(gate.Unchecked, setDefaultVersion, replayManagedDone)
-	all[kms.OpDeletePolicyVersion] = gate.Changing(gate.Unchecked, deleteVersion, replayManagedDone)
-	all[kms.OpTagPolicy] = gate.Changing(gate.Unchecked, tagPolicy, replayManagedDone)
-	all[kms.OpUntagPolicy] = gate.Changing(gate.Unchecked, untagPolicy, replayManagedDone)
-	all[kms.OpListEntitiesForPolicy] = gate.Reading(gate.Unchecked, policyEntities)
+	all[kms.OpGetPolicyVersion] = gate.Reading(nil, getVersion)
+	all[kms.OpListPolicyVersions] = gate.Reading(nil, listVersions)
+	all[kms.OpSetDefaultPolicyVersion] = gate.Changing(nil, setDefaultVersion, replayManagedDone)
+	all[kms.OpDeletePolicyVersion] = gate.Changing(nil, deleteVersion, replayManagedDone)
+	all[kms.OpTagPolicy] = gate.Changing(nil, tagPolicy, replayManagedDone)
+	all[kms.OpUntagPolicy] = gate.Changing(nil, untagPolicy, replayManagedDone)
+	all[kms.OpListEntitiesForPolicy] = gate.Reading(nil, policyEntities)
 	namesPolicy := gate.Has("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
 	for s, of := range map[*identityType]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
-		all[of.Attach] = gate.Changing(gate.Unchecked, attachPolicy(s), replayDone, namesPolicy, naming(s))
-		all[of.Detach] = gate.Changing(gate.Unchecked, detachPolicy(s), replayDone, namesPolicy, naming(s))
-		all[of.ListAttached] = gate.Reading(gate.Unchecked, attachedPolicies(s), naming(s))
+		all[of.Attach] = gate.Changing(nil, attachPolicy(s), replayDone, namesPolicy, naming(s))
+		all[of.Detach] = gate.Changing(nil, detachPolicy(s), replayDone, namesPolicy, naming(s))
+		all[of.ListAttached] = gate.Reading(nil, attachedPolicies(s), naming(s))
 		all[of.Put] = gate.Changing(checkPutInline(s), putInline(s), replayDone, naming(s))
-		all[of.Get] = gate.Reading(gate.Unchecked, getInline(s), naming(s))
-		all[of.Delete] = gate.Changing(gate.Unchecked, deleteInline(s), replayDone, naming(s))
-		all[of.List] = gate.Reading(gate.Unchecked, listInline(s), naming(s))
+		all[of.Get] = gate.Reading(nil, getInline(s), naming(s))
+		all[of.Delete] = gate.Changing(nil, deleteInline(s), replayDone, naming(s))
+		all[of.List] = gate.Reading(nil, listInline(s), naming(s))
 		if of.PutBoundary != nil {
-			all[of.PutBoundary] = gate.Changing(gate.Unchecked, putBoundary(s), replayDone, gate.Has(permissionsBoundary, func(q *kms.PutBoundaryRequest) string { return q.PermissionsBoundary }), naming(s))
-			all[of.DeleteBoundary] = gate.Changing(gate.Unchecked, deleteBoundary(s), replayDone, naming(s))
+			all[of.PutBoundary] = gate.Changing(nil, putBoundary(s), replayDone, gate.Has(permissionsBoundary, func(q *kms.PutBoundaryRequest) string { return q.PermissionsBoundary }), naming(s))
+			all[of.DeleteBoundary] = gate.Changing(nil, deleteBoundary(s), replayDone, naming(s))
 		}
 	}
 }
@@ -178,14 +179,14 @@ func listManaged(r *gate.Request, q *kms.ListRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
 	if err != nil {
 		return nil, err
 	}
-	shown, next := gate.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.Read), func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
+	shown, next := paging.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.Read), func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
 	attachments := attachments(r)
 	return &kms.ListPoliciesAnswer{NextMarker: next,
-		Policies: gate.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
+		Policies: paging.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
 }
 
 // deletePolicy deletes a policy that nobody has: what was looked through is guarded.

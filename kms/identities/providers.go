@@ -29,21 +29,21 @@ const (
 )
 
 func providerUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateOIDCProvider] = gate.Changing(gate.Unchecked, createOIDC, replayProvider, gate.Tells(providerElements))
-	all[kms.OpGetOIDCProvider] = gate.Reading(gate.Unchecked, getProvider(kms.ProviderOIDC))
+	all[kms.OpCreateOIDCProvider] = gate.Changing(nil, createOIDC, replayProvider, gate.Tells(providerElements))
+	all[kms.OpGetOIDCProvider] = gate.Reading(nil, getProvider(kms.ProviderOIDC))
 	all[kms.OpUpdateOIDCProvider] = gate.Changing(checkUpdateOIDC, updateOIDC, replayProvider)
-	all[kms.OpListOIDCProviders] = gate.Reading(gate.Unchecked, listOIDC)
-	all[kms.OpDeleteOIDCProvider] = gate.Changing(gate.Unchecked, deleteProvider(kms.ProviderOIDC), replayNoProvider)
-	all[kms.OpAddClientIDToOIDCProvider] = gate.Changing(gate.Unchecked, addClientID, replayNoProvider)
-	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Changing(gate.Unchecked, removeClientID, replayNoProvider)
-	all[kms.OpUpdateOIDCThumbprint] = gate.Changing(gate.Unchecked, updateThumbprint, replayNoProvider)
-	all[kms.OpTagOIDCProvider] = gate.Changing(gate.Unchecked, tagProvider, replayNoProvider)
-	all[kms.OpUntagOIDCProvider] = gate.Changing(gate.Unchecked, untagProvider, replayNoProvider)
-	all[kms.OpCreateTrustAnchor] = gate.Changing(gate.Unchecked, createAnchor, replayProvider, gate.Tells(trustAnchorElements))
-	all[kms.OpGetTrustAnchor] = gate.Reading(gate.Unchecked, getProvider(kms.ProviderTrustAnchor))
+	all[kms.OpListOIDCProviders] = gate.Reading(nil, listOIDC)
+	all[kms.OpDeleteOIDCProvider] = gate.Changing(nil, deleteProvider(kms.ProviderOIDC), replayNoProvider)
+	all[kms.OpAddClientIDToOIDCProvider] = gate.Changing(nil, addClientID, replayNoProvider)
+	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Changing(nil, removeClientID, replayNoProvider)
+	all[kms.OpUpdateOIDCThumbprint] = gate.Changing(nil, updateThumbprint, replayNoProvider)
+	all[kms.OpTagOIDCProvider] = gate.Changing(nil, tagProvider, replayNoProvider)
+	all[kms.OpUntagOIDCProvider] = gate.Changing(nil, untagProvider, replayNoProvider)
+	all[kms.OpCreateTrustAnchor] = gate.Changing(nil, createAnchor, replayProvider, gate.Tells(trustAnchorElements))
+	all[kms.OpGetTrustAnchor] = gate.Reading(nil, getProvider(kms.ProviderTrustAnchor))
 	all[kms.OpUpdateTrustAnchor] = gate.Changing(checkUpdateAnchor, updateAnchor, replayProvider)
-	all[kms.OpListTrustAnchors] = gate.Reading(gate.Unchecked, listAnchors)
-	all[kms.OpDeleteTrustAnchor] = gate.Changing(gate.Unchecked, deleteProvider(kms.ProviderTrustAnchor), replayNoProvider)
+	all[kms.OpListTrustAnchors] = gate.Reading(nil, listAnchors)
+	all[kms.OpDeleteTrustAnchor] = gate.Changing(nil, deleteProvider(kms.ProviderTrustAnchor), replayNoProvider)
 }
 
 // providerName returns the name of a provider that a request names by its ARN or name.
@@ -369,7 +369,7 @@ func updateAnchor(r *gate.Request, q *kms.UpdateTrustAnchorRequest) (*gate.Chang
 func noteMappings(r *gate.Request, all []kms.CertificateMapping) {
 	entries := make([]audit.Pair, len(all))
 	for i, m := range all {
-		entries[i] = audit.Members("", gate.Texts("role", m.Role, "commonName", m.CommonName, "organizationalUnit", m.Unit, "dnsName", m.DNSName, "uri", m.URI, "email", m.Email)...)
+		entries[i] = audit.Members("", audit.Texts("role", m.Role, "commonName", m.CommonName, "organizationalUnit", m.Unit, "dnsName", m.DNSName, "uri", m.URI, "email", m.Email)...)
 	}
 	r.NoteEntries("mappings", entries)
 }

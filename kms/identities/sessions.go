@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/turns"
 	"github.com/lockstep-kms/lockstep/level"
 )
 
@@ -36,12 +37,12 @@ const (
 )
 
 func sessionUses(all map[*kms.Operation]*gate.Use) {
-	l := &logins{gate.NewTurns(64, 8), gate.NewTurns(64, 4)}
-	all[kms.OpAssumeRole] = gate.Reading(gate.Unchecked, assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
-	all[kms.OpAssumeRoleWithWebIdentity] = gate.Reading(gate.Unchecked, l.assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
-	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Reading(gate.Unchecked, l.finishSignIn, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements)))
-	all[kms.OpBeginSignIn] = gate.Reading(gate.Unchecked, l.beginSignIn)
-	all[kms.OpGetSessionToken] = gate.Reading(gate.Unchecked, getSessionToken, gate.Lasting, gate.Tells(tokenElements))
+	l := &logins{turns.NewTurns(64, 8), turns.NewTurns(64, 4)}
+	all[kms.OpAssumeRole] = gate.Reading(nil, assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity] = gate.Reading(nil, l.assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Reading(nil, l.finishSignIn, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements)))
+	all[kms.OpBeginSignIn] = gate.Reading(nil, l.beginSignIn)
+	all[kms.OpGetSessionToken] = gate.Reading(nil, getSessionToken, gate.Lasting, gate.Tells(tokenElements))
 }
 
 // ofAssumeRole are the condition keys of every session that is asked for, see Facts.Asks.
@@ -57,11 +58,11 @@ func ofAssumeRole(_ *gate.Facts, q *kms.AssumeRoleRequest, name string) (policy.
 
 func sessionElements(_ *gate.Request, a *kms.SessionAnswer) []audit.Pair {
 	all := []audit.Pair{credentialElements(a.AccessKeyID, a.Expiration),
-		audit.Members("assumedRoleUser", gate.Texts("assumedRoleId", a.AssumedRoleID, "arn", a.AssumedRoleARN)...)}
+		audit.Members("assumedRoleUser", audit.Texts("assumedRoleId", a.AssumedRoleID, "arn", a.AssumedRoleARN)...)}
 	if a.PackedPolicySize > 0 {
 		all = append(all, audit.Int("packedPolicySize", int64(a.PackedPolicySize)))
 	}
-	return append(all, gate.Texts("subjectFromWebIdentityToken", a.Subject, "provider", a.Provider, "audience", a.Audience)...)
+	return append(all, audit.Texts("subjectFromWebIdentityToken", a.Subject, "provider", a.Provider, "audience", a.Audience)...)
 }
 
 func tokenElements(_ *gate.Request, a *kms.SessionTokenAnswer) []audit.Pair {
@@ -70,13 +71,13 @@ func tokenElements(_ *gate.Request, a *kms.SessionTokenAnswer) []audit.Pair {
 
 // credentialElements tell which credentials were given, and leave out the secret and the token.
 func credentialElements(id string, until time.Time) audit.Pair {
-	return audit.Members("credentials", gate.Texts("accessKeyId", id, "expiration", gate.Stamp(until))...)
+	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
 }
 
 // logins are web identities that are being verified: an issuer that is slow must not take every place, nor one account all.
 type logins struct {
-	gate.Turns
-	browsers gate.Turns // that wait for an identity provider
+	turns.Turns
+	browsers turns.Turns // that wait for an identity provider
 }
 
 // wanted is what a session is asked to be.

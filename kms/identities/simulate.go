@@ -14,11 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func simulationUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpSimulatePrincipalPolicy] = gate.Reading(gate.Unchecked, simulate)
-	all[kms.OpWhoCan] = gate.Reading(gate.Unchecked, whoCan)
+	all[kms.OpSimulatePrincipalPolicy] = gate.Reading(nil, simulate)
+	all[kms.OpWhoCan] = gate.Reading(nil, whoCan)
 }
 
 // readsPolicy is what the caller has to be allowed with a key that a simulation is about: it tells what the key's policy
@@ -34,7 +35,7 @@ func takeSimulatedContext(r *gate.Request, m *check.Member, _ reflect.Value) err
 	if len(q.Context) > m.Shape.Most || len(q.Resource) > 2048 {
 		return check.Refusal(m.Name, m.Shape.Says)
 	}
-	r.NoteEntries("contextEntries", gate.Each(slices.Sorted(maps.Keys(q.Context)), func(key string) audit.Pair {
+	r.NoteEntries("contextEntries", paging.Each(slices.Sorted(maps.Keys(q.Context)), func(key string) audit.Pair {
 		return audit.Members("", audit.Pair{Key: "contextKeyName", Value: key}, audit.List("contextKeyValues", q.Context[key]))
 	}))
 	return nil
@@ -204,12 +205,12 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 	if err := r.AllowAction(kms.OpSimulatePrincipalPolicy.Action); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
 	if err != nil {
 		return nil, err
 	}
 	place := func(i *catalog.Identity) string { return i.Key() + "\x00" }
-	shown, next := gate.Cut(p, r.View.Everybody(k.Scope.Account, p.After, p.Read), place)
+	shown, next := paging.Cut(p, r.View.Everybody(k.Scope.Account, p.After, p.Read), place)
 	answer := &kms.WhoCanAnswer{Allowed: []kms.Verdict{}}
 	for n, i := range shown {
 		goOn, err := r.Another()
@@ -217,7 +218,7 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 			return nil, err
 		}
 		if !goOn {
-			next = r.Marker(place(shown[n-1]))
+			next = paging.Marker(r, place(shown[n-1]))
 			break
 		}
 		p := r.View.PrincipalOf(i)

@@ -8,26 +8,27 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func identityUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateUser] = gate.Changing(gate.Unchecked, createUser, replayIdentity, gate.Tells(userElements),
+	all[kms.OpCreateUser] = gate.Changing(nil, createUser, replayIdentity, gate.Tells(userElements),
 		gate.Has(permissionsBoundary, func(q *kms.CreateUserRequest) string { return q.PermissionsBoundary }))
-	all[kms.OpListUsers] = gate.Reading(gate.Unchecked, listUsers)
-	all[kms.OpGetUser] = gate.Reading(gate.Unchecked, getUser)
-	all[kms.OpGetRole] = gate.Reading(gate.Unchecked, getIdentity(role), naming(role))
-	all[kms.OpCreateGroup] = gate.Changing(gate.Unchecked, createGroup, replayIdentity, gate.Tells(groupElements))
-	all[kms.OpListGroups] = gate.Reading(gate.Unchecked, listGroups)
-	all[kms.OpGetGroup] = gate.Reading(gate.Unchecked, getGroup)
-	all[kms.OpAddUserToGroup] = gate.Changing(gate.Unchecked, addUserToGroup, replayMembership)
-	all[kms.OpRemoveUserFromGroup] = gate.Changing(gate.Unchecked, removeUserFromGroup, replayMembership)
-	all[kms.OpListGroupsForUser] = gate.Reading(gate.Unchecked, groupsOfUser, naming(user))
+	all[kms.OpListUsers] = gate.Reading(nil, listUsers)
+	all[kms.OpGetUser] = gate.Reading(nil, getUser)
+	all[kms.OpGetRole] = gate.Reading(nil, getIdentity(role), naming(role))
+	all[kms.OpCreateGroup] = gate.Changing(nil, createGroup, replayIdentity, gate.Tells(groupElements))
+	all[kms.OpListGroups] = gate.Reading(nil, listGroups)
+	all[kms.OpGetGroup] = gate.Reading(nil, getGroup)
+	all[kms.OpAddUserToGroup] = gate.Changing(nil, addUserToGroup, replayMembership)
+	all[kms.OpRemoveUserFromGroup] = gate.Changing(nil, removeUserFromGroup, replayMembership)
+	all[kms.OpListGroupsForUser] = gate.Reading(nil, groupsOfUser, naming(user))
 	all[kms.OpCreateRole] = gate.Changing(checkCreateRole, createRole, replayIdentity, gate.Tells(roleElements),
 		gate.Has(permissionsBoundary, func(q *kms.CreateRoleRequest) string { return q.PermissionsBoundary }))
-	all[kms.OpListRoles] = gate.Reading(gate.Unchecked, listRoles)
-	all[kms.OpUpdateRole] = gate.Changing(gate.Unchecked, updateRole, replayIdentity)
+	all[kms.OpListRoles] = gate.Reading(nil, listRoles)
+	all[kms.OpUpdateRole] = gate.Changing(nil, updateRole, replayIdentity)
 	all[kms.OpUpdateAssumeRolePolicy] = gate.Changing(checkTrust, updateTrust, replayIdentity)
-	all[kms.OpRevokeSessions] = gate.Changing(gate.Unchecked, revokeSessions, replayIdentity)
+	all[kms.OpRevokeSessions] = gate.Changing(nil, revokeSessions, replayIdentity)
 	for _, one := range []struct {
 		s                  *identityType
 		remove, tag, untag *kms.Operation
@@ -36,10 +37,10 @@ func identityUses(all map[*kms.Operation]*gate.Use) {
 		{group, kms.OpDeleteGroup, nil, nil},
 		{role, kms.OpDeleteRole, kms.OpTagRole, kms.OpUntagRole},
 	} {
-		all[one.remove] = gate.Changing(gate.Unchecked, deleteIdentity(one.s), replayDone, naming(one.s))
+		all[one.remove] = gate.Changing(nil, deleteIdentity(one.s), replayDone, naming(one.s))
 		if one.tag != nil {
-			all[one.tag] = gate.Changing(gate.Unchecked, tagIdentity(one.s), replayDone, naming(one.s))
-			all[one.untag] = gate.Changing(gate.Unchecked, untagIdentity(one.s), replayDone, naming(one.s))
+			all[one.tag] = gate.Changing(nil, tagIdentity(one.s), replayDone, naming(one.s))
+			all[one.untag] = gate.Changing(nil, untagIdentity(one.s), replayDone, naming(one.s))
 		}
 	}
 }
@@ -82,12 +83,12 @@ func getGroup(r *gate.Request, q *kms.IdentityListRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultIdentities)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
 	if err != nil {
 		return nil, err
 	}
 	users := slices.DeleteFunc(usersOf(r, g.Name), func(u *catalog.Identity) bool { return u.Key() <= p.After })
-	shown, next := gate.Cut(p, users, (*catalog.Identity).Key)
+	shown, next := paging.Cut(p, users, (*catalog.Identity).Key)
 	return &kms.GetGroupAnswer{Group: identityEntry(r, &g.Identity), Users: identityEntries(r, shown), NextMarker: next}, nil
 }
 

@@ -14,13 +14,14 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func aliasUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateAlias] = gate.Changing(gate.Unchecked, createAlias, gate.Replay(replayedAlias, aliasAnswer))
-	all[kms.OpUpdateAlias] = gate.Changing(gate.Unchecked, updateAlias, gate.Replay(replayedAlias, aliasAnswer))
-	all[kms.OpDeleteAlias] = gate.Changing(gate.Unchecked, deleteAlias, gate.Replay(replayedAlias, gate.Nothing))
-	all[kms.OpListAliases] = gate.Reading(gate.Unchecked, listAliases)
+	all[kms.OpCreateAlias] = gate.Changing(nil, createAlias, gate.Replay(replayedAlias, aliasAnswer))
+	all[kms.OpUpdateAlias] = gate.Changing(nil, updateAlias, gate.Replay(replayedAlias, aliasAnswer))
+	all[kms.OpDeleteAlias] = gate.Changing(nil, deleteAlias, gate.Replay(replayedAlias, gate.Nothing))
+	all[kms.OpListAliases] = gate.Reading(nil, listAliases)
 }
 
 func aliasEntry(r *gate.Request, a *kms.Alias) kms.AliasEntry {
@@ -239,7 +240,7 @@ func listAliases(r *gate.Request, q *kms.ListAliasesRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, 50)
+	p, err := paging.Of(r, q.Marker, q.Limit, 50)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +254,7 @@ func listAliases(r *gate.Request, q *kms.ListAliasesRequest) (any, error) {
 		}
 		all = r.View.AliasesOf(r.Scope, k.Raw, p.After, p.Read)
 	}
-	shown, next := gate.Cut(p, all, func(a *catalog.Alias) string { return a.Name })
+	shown, next := paging.Cut(p, all, func(a *catalog.Alias) string { return a.Name })
 	return &kms.ListAliasesAnswer{NextMarker: next,
-		Aliases: gate.Each(shown, func(a *catalog.Alias) kms.AliasEntry { return aliasEntry(r, &a.Alias) })}, nil
+		Aliases: paging.Each(shown, func(a *catalog.Alias) kms.AliasEntry { return aliasEntry(r, &a.Alias) })}, nil
 }

@@ -12,22 +12,22 @@ func createdKeyElements(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
 
 func deletionElements(_ *gate.Request, a *kms.KeyAnswer) []audit.Pair {
 	k := &a.Key
-	all := gate.Texts("keyId", k.ARN, "keyState", string(k.KeyState))
+	all := audit.Texts("keyId", k.ARN, "keyState", string(k.KeyState))
 	if k.DeletionDate != nil {
-		all = append(all, gate.Texts("deletionDate", gate.Stamp(*k.DeletionDate))...)
+		all = append(all, audit.Texts("deletionDate", audit.Stamp(*k.DeletionDate))...)
 	}
 	return append(all, audit.Int("pendingWindowInDays", int64(k.PendingDeletionWindowInDays)))
 }
 
 func metadataElements(k *kms.KeyMetadata) []audit.Pair {
-	all := gate.Texts("AWSAccountId", k.AccountID, "keyId", k.KeyID, "arn", k.ARN, "creationDate", gate.Stamp(k.CreatedAt))
+	all := audit.Texts("AWSAccountId", k.AccountID, "keyId", k.KeyID, "arn", k.ARN, "creationDate", audit.Stamp(k.CreatedAt))
 	all = append(all, audit.Bool("enabled", k.Enabled), audit.Pair{Key: "description", Value: k.Description})
-	all = append(all, gate.Texts("keyUsage", string(k.KeyUsage), "keyState", string(k.KeyState), "origin", string(k.Origin),
+	all = append(all, audit.Texts("keyUsage", string(k.KeyUsage), "keyState", string(k.KeyState), "origin", string(k.Origin),
 		"keyManager", string(k.KeyManager), "customerMasterKeySpec", string(k.KeySpec), "keySpec", string(k.KeySpec))...)
-	all = gate.AppendList(all, "encryptionAlgorithms", k.EncryptionAlgorithms)
-	all = gate.AppendList(all, "signingAlgorithms", k.SigningAlgorithms)
-	all = gate.AppendList(all, "macAlgorithms", k.MacAlgorithms)
-	all = gate.AppendList(all, "keyAgreementAlgorithms", k.KeyAgreementAlgorithms)
-	all = gate.AppendList(all, "encapsulationAlgorithms", k.EncapsulationAlgorithms)
+	all = audit.AppendList(all, "encryptionAlgorithms", k.EncryptionAlgorithms)
+	all = audit.AppendList(all, "signingAlgorithms", k.SigningAlgorithms)
+	all = audit.AppendList(all, "macAlgorithms", k.MacAlgorithms)
+	all = audit.AppendList(all, "keyAgreementAlgorithms", k.KeyAgreementAlgorithms)
+	all = audit.AppendList(all, "encapsulationAlgorithms", k.EncapsulationAlgorithms)
 	return append(all, audit.Bool("multiRegion", k.MultiRegion))
 }

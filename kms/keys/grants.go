@@ -16,14 +16,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func grantUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpCreateGrant] = gate.Changing(checkCreateGrant, createGrant, replayGrant, gate.Asks(ofGrant), gate.Within(narrower), gate.Tells(grantElements))
-	all[kms.OpListGrants] = gate.Reading(gate.Unchecked, listGrants, gate.Knows(ofGrants))
-	all[kms.OpListRetirableGrants] = gate.Reading(gate.Unchecked, listRetirable)
+	all[kms.OpListGrants] = gate.Reading(nil, listGrants, gate.Knows(ofGrants))
+	all[kms.OpListRetirableGrants] = gate.Reading(nil, listRetirable)
 	all[kms.OpRetireGrant] = gate.Changing(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.Nothing))
-	all[kms.OpRevokeGrant] = gate.Changing(gate.Unchecked, revokeGrant, gate.Replay(replayedGrant, gate.Nothing), gate.Knows(ofGrants))
+	all[kms.OpRevokeGrant] = gate.Changing(nil, revokeGrant, gate.Replay(replayedGrant, gate.Nothing), gate.Knows(ofGrants))
 }
 
 // ofGrants is for a key of conditions that is about AWS's own services.
@@ -59,7 +60,7 @@ func ofGrant(f *gate.Facts, q *kms.CreateGrantRequest, name string) (policy.Valu
 }
 
 func grantElements(r *gate.Request, a *kms.CreateGrantAnswer) []audit.Pair {
-	return gate.Texts("grantId", a.GrantID, "keyId", r.KeyFound())
+	return audit.Texts("grantId", a.GrantID, "keyId", r.KeyFound())
 }
 
 // takePrincipal refuses a text that is not the ARN of a principal.
@@ -273,7 +274,7 @@ func listGrants(r *gate.Request, q *kms.ListGrantsRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultGrants)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrants)
 	if err != nil {
 		return nil, err
 	}
@@ -302,9 +303,9 @@ func grant(r *gate.Request, k *catalog.Key, id string) (*catalog.Grant, error) {
 	return g, err
 }
 
-func grantList(r *gate.Request, p gate.Page, all []*catalog.Grant, place func(*catalog.Grant) string) *kms.ListGrantsAnswer {
-	shown, next := gate.Cut(p, all, place)
-	return &kms.ListGrantsAnswer{NextMarker: next, Grants: gate.Each(shown, func(g *catalog.Grant) kms.GrantEntry {
+func grantList(r *gate.Request, p paging.Page, all []*catalog.Grant, place func(*catalog.Grant) string) *kms.ListGrantsAnswer {
+	shown, next := paging.Cut(p, all, place)
+	return &kms.ListGrantsAnswer{NextMarker: next, Grants: paging.Each(shown, func(g *catalog.Grant) kms.GrantEntry {
 		return kms.GrantEntry{GrantID: g.ID, KeyID: kms.ARN(r.Partition, g.Scope, "key/"+g.KeyID), Name: g.Name,
 			GranteePrincipal: g.GranteePrincipal, RetiringPrincipal: g.RetiringPrincipal, Operations: g.Operations,
 			Constraints: g.Constraints, IssuingAccount: g.IssuingAccount, CreationDate: kms.Time(g.Created)}
@@ -315,7 +316,7 @@ func listRetirable(r *gate.Request, q *kms.ListRetirableGrantsRequest) (any, err
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, defaultGrants)
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrants)
 	if err != nil {
 		return nil, err
 	}

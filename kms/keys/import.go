@@ -23,9 +23,9 @@ import (
 )
 
 func importUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetParametersForImport] = gate.Reading(gate.Unchecked, importParameters, gate.Asks(ofImportParameters))
+	all[kms.OpGetParametersForImport] = gate.Reading(nil, importParameters, gate.Asks(ofImportParameters))
 	all[kms.OpImportKeyMaterial] = gate.Changing(checkImport, importMaterial, replayImport, gate.Asks(ofImport), gate.Tells(materialElements))
-	all[kms.OpDeleteImportedKeyMaterial] = gate.Changing(gate.Unchecked, deleteImported, replayUnimport, gate.Tells(materialElements))
+	all[kms.OpDeleteImportedKeyMaterial] = gate.Changing(nil, deleteImported, replayUnimport, gate.Tells(materialElements))
 }
 
 func ofImportParameters(_ *gate.Facts, q *kms.GetParametersForImportRequest, name string) (policy.Values, bool) {
@@ -43,7 +43,7 @@ func ofImport(_ *gate.Facts, q *kms.ImportKeyMaterialRequest, name string) (poli
 }
 
 func materialElements(_ *gate.Request, a *kms.KeyMaterialAnswer) []audit.Pair {
-	return gate.Texts("keyId", a.KeyID, "keyMaterialId", a.KeyMaterialID)
+	return audit.Texts("keyId", a.KeyID, "keyMaterialId", a.KeyMaterialID)
 }
 
 const (

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/material"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // Bind binds what acts on keys, and on what belongs to them.
@@ -53,15 +54,15 @@ const (
 
 func keyUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpCreateKey] = gate.Changing(checkCreateKey, createKey, replayKey, gate.Asks(ofCreateKey), gate.Tells(createdKeyElements))
-	all[kms.OpDescribeKey] = gate.Reading(gate.Unchecked, DescribeKey, Makes("kms:DescribeKey"))
-	all[kms.OpGetKeyLastUsage] = gate.Reading(gate.Unchecked, lastUsage)
-	all[kms.OpListKeys] = gate.Reading(gate.Unchecked, listKeys)
+	all[kms.OpDescribeKey] = gate.Reading(nil, DescribeKey, Makes("kms:DescribeKey"))
+	all[kms.OpGetKeyLastUsage] = gate.Reading(nil, lastUsage)
+	all[kms.OpListKeys] = gate.Reading(nil, listKeys)
 	all[kms.OpSearchKeys] = gate.Reading(checkSearchKeys, searchKeys)
-	all[kms.OpEnableKey] = gate.Changing(gate.Unchecked, setState(kms.StateEnabled, "key.enabled"), replayKey)
-	all[kms.OpDisableKey] = gate.Changing(gate.Unchecked, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Knows(trailingDays))
-	all[kms.OpUpdateKeyDescription] = gate.Changing(gate.Unchecked, updateDescription, replayKey)
-	all[kms.OpScheduleKeyDeletion] = gate.Changing(gate.Unchecked, scheduleDeletion, replayDeletion, gate.Knows(ofDeletion), gate.Tells(deletionElements))
-	all[kms.OpCancelKeyDeletion] = gate.Changing(gate.Unchecked, cancelDeletion, replayKey)
+	all[kms.OpEnableKey] = gate.Changing(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
+	all[kms.OpDisableKey] = gate.Changing(nil, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Knows(trailingDays))
+	all[kms.OpUpdateKeyDescription] = gate.Changing(nil, updateDescription, replayKey)
+	all[kms.OpScheduleKeyDeletion] = gate.Changing(nil, scheduleDeletion, replayDeletion, gate.Knows(ofDeletion), gate.Tells(deletionElements))
+	all[kms.OpCancelKeyDeletion] = gate.Changing(nil, cancelDeletion, replayKey)
 }
 
 func ofCreateKey(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Values, bool) {
@@ -546,13 +547,13 @@ func listKeys(r *gate.Request, q *kms.ListRequest) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, 100)
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
 	if err != nil {
 		return nil, err
 	}
 	var after [16]byte
 	copy(after[:], p.After)
-	shown, next := gate.Cut(p, r.View.Keys(r.Scope, after, p.Read), func(k *catalog.Key) string { return string(k.Raw[:]) })
+	shown, next := paging.Cut(p, r.View.Keys(r.Scope, after, p.Read), func(k *catalog.Key) string { return string(k.Raw[:]) })
 	return &kms.ListKeysAnswer{NextMarker: next,
-		Keys: gate.Each(shown, func(k *catalog.Key) kms.KeyEntry { return kms.KeyEntry{KeyID: k.ID, ARN: k.ARN} })}, nil
+		Keys: paging.Each(shown, func(k *catalog.Key) kms.KeyEntry { return kms.KeyEntry{KeyID: k.ID, ARN: k.ARN} })}, nil
 }

@@ -12,11 +12,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func policyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetKeyPolicy] = gate.Reading(gate.Unchecked, getKeyPolicy)
-	all[kms.OpPutKeyPolicy] = gate.Changing(gate.Unchecked, putKeyPolicy, replayPolicy, gate.Asks(ofPutPolicy))
+	all[kms.OpGetKeyPolicy] = gate.Reading(nil, getKeyPolicy)
+	all[kms.OpPutKeyPolicy] = gate.Changing(nil, putKeyPolicy, replayPolicy, gate.Asks(ofPutPolicy))
 	all[kms.OpListKeyPolicies] = gate.Reading(checkKeyList("Page1000"), listPolicies)
 }
 
@@ -195,7 +196,7 @@ func listPolicies(r *gate.Request, q *kms.KeyListRequest) (any, error) {
 	if _, err := r.UseKey(r.Key, r.Op.Action, nil); err != nil {
 		return nil, err
 	}
-	if _, err := r.Page(q.Marker, q.Limit, 1); err != nil {
+	if _, err := paging.Of(r, q.Marker, q.Limit, 1); err != nil {
 		return nil, err
 	}
 	return &kms.ListKeyPoliciesAnswer{PolicyNames: []string{policyName}}, nil

@@ -17,8 +17,8 @@ import (
 // written for all of them in one transaction, which guards all of them.
 
 func regionUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpReplicateKey] = gate.Changing(gate.Unchecked, replicateKey, replayReplicate, gate.Asks(ofReplicate), gate.Tells(replicaElements))
-	all[kms.OpUpdatePrimaryRegion] = gate.Changing(gate.Unchecked, updatePrimaryRegion, replayKey,
+	all[kms.OpReplicateKey] = gate.Changing(nil, replicateKey, replayReplicate, gate.Asks(ofReplicate), gate.Tells(replicaElements))
+	all[kms.OpUpdatePrimaryRegion] = gate.Changing(nil, updatePrimaryRegion, replayKey,
 		gate.Has("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string { return q.PrimaryRegion }))
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
@@ -137,11 +138,11 @@ func openResources(r *gate.Request, token string) (last [16]byte, err error) {
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	if err != nil {
-		return last, gate.ErrMarker()
+		return last, paging.ErrMarker()
 	}
 	plain, err := r.View.OpenToken(resourcesPurpose, []byte(r.Scope.Account+r.Scope.Region), raw)
 	if errors.Is(err, seal.ErrOpen) || err == nil && copy(last[:], plain) != len(last) {
-		err = gate.ErrMarker()
+		err = paging.ErrMarker()
 	}
 	return last, err
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func rotationUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpEnableKeyRotation] = gate.Changing(gate.Unchecked, enableRotation, gate.Replay(replayedKey, rotation), gate.Asks(ofRotation))
-	all[kms.OpDisableKeyRotation] = gate.Changing(gate.Unchecked, disableRotation, gate.Replay(replayedKey, rotation))
-	all[kms.OpRotateKeyOnDemand] = gate.Changing(gate.Unchecked, rotateOnDemand, replayKey)
-	all[kms.OpGetKeyRotationStatus] = gate.Reading(gate.Unchecked, rotationStatus)
-	all[kms.OpListKeyRotations] = gate.Reading(gate.Unchecked, listRotations)
+	all[kms.OpEnableKeyRotation] = gate.Changing(nil, enableRotation, gate.Replay(replayedKey, rotation), gate.Asks(ofRotation))
+	all[kms.OpDisableKeyRotation] = gate.Changing(nil, disableRotation, gate.Replay(replayedKey, rotation))
+	all[kms.OpRotateKeyOnDemand] = gate.Changing(nil, rotateOnDemand, replayKey)
+	all[kms.OpGetKeyRotationStatus] = gate.Reading(nil, rotationStatus)
+	all[kms.OpListKeyRotations] = gate.Reading(nil, listRotations)
 }
 
 func ofRotation(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name string) (policy.Values, bool) {
@@ -182,7 +183,7 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 	if k.Spec != kms.SymmetricDefault {
 		return nil, kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec)
 	}
-	p, err := r.Page(q.Marker, q.Limit, 100)
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +198,7 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 	all = slices.DeleteFunc(all, func(m kms.Material) bool {
 		return m.Version <= after || q.IncludeKeyMaterial != allMaterial && m.Rotation == ""
 	})
-	shown, next := gate.Cut(p, all, func(m kms.Material) string { return string(binary.BigEndian.AppendUint32(nil, m.Version)) })
+	shown, next := paging.Cut(p, all, func(m kms.Material) string { return string(binary.BigEndian.AppendUint32(nil, m.Version)) })
 	answer := &kms.ListKeyRotationsAnswer{Rotations: make([]kms.RotationEntry, len(shown)), NextMarker: next}
 	for i := range shown {
 		answer.Rotations[i], err = rotationEntry(r, k, &shown[i])

@@ -3,17 +3,18 @@ package keys
 import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // Key stores outside the cluster are AWS KMS's; none is served. Who may ask is told so, whatever store the request
 // names: there is no list that could tell one from another. Nothing is proposed.
 
 func storeUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateCustomKeyStore] = gate.Reading(gate.Unchecked, refuseStore[kms.CreateCustomKeyStoreRequest])
-	all[kms.OpUpdateCustomKeyStore] = gate.Reading(gate.Unchecked, refuseStore[kms.UpdateCustomKeyStoreRequest])
-	all[kms.OpDeleteCustomKeyStore] = gate.Reading(gate.Unchecked, refuseStore[kms.CustomKeyStoreRequest])
-	all[kms.OpConnectCustomKeyStore] = gate.Reading(gate.Unchecked, refuseStore[kms.CustomKeyStoreRequest])
-	all[kms.OpDisconnectCustomKeyStore] = gate.Reading(gate.Unchecked, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpCreateCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CreateCustomKeyStoreRequest])
+	all[kms.OpUpdateCustomKeyStore] = gate.Reading(nil, refuseStore[kms.UpdateCustomKeyStoreRequest])
+	all[kms.OpDeleteCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpConnectCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpDisconnectCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
 	all[kms.OpDescribeCustomKeyStores] = gate.Reading(checkDescribeStores, describeStores)
 }
 
@@ -45,7 +46,7 @@ func describeStores(r *gate.Request, q *kms.DescribeCustomKeyStoresRequest) (any
 	if name := q.CustomKeyStoreID + q.CustomKeyStoreName; name != "" { // one of the two is empty
 		return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound, "The key store %s does not exist.", kms.Printable(name))
 	}
-	if _, err := r.Page(q.Marker, q.Limit, 1); err != nil {
+	if _, err := paging.Of(r, q.Marker, q.Limit, 1); err != nil {
 		return nil, err
 	}
 	return &kms.DescribeCustomKeyStoresAnswer{CustomKeyStores: []kms.CustomKeyStoreEntry{}}, nil

@@ -8,11 +8,12 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 func tagUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpTagResource] = gate.Changing(gate.Unchecked, tagResource, gate.Replay(replayedKey, gate.Nothing))
-	all[kms.OpUntagResource] = gate.Changing(gate.Unchecked, untagResource, gate.Replay(replayedKey, gate.Nothing))
+	all[kms.OpTagResource] = gate.Changing(nil, tagResource, gate.Replay(replayedKey, gate.Nothing))
+	all[kms.OpUntagResource] = gate.Changing(nil, untagResource, gate.Replay(replayedKey, gate.Nothing))
 	all[kms.OpListResourceTags] = gate.Reading(checkKeyList("Page50"), listTags)
 	all[kms.OpGetResources] = gate.Reading(checkGetResources, getResources)
 }
@@ -68,16 +69,16 @@ func listTags(r *gate.Request, q *kms.KeyListRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, 50)
+	p, err := paging.Of(r, q.Marker, q.Limit, 50)
 	if err != nil {
 		return nil, err
 	}
 	tags := slices.DeleteFunc(sortedTags(k), func(t kms.Tag) bool { return t.Key <= p.After })
-	shown, next := gate.Cut(p, tags, func(t kms.Tag) string { return t.Key })
+	shown, next := paging.Cut(p, tags, func(t kms.Tag) string { return t.Key })
 	return &kms.ListResourceTagsAnswer{Tags: shown, NextMarker: next}, nil
 }
 
 // sortedTags returns the tags of a key by name.
 func sortedTags(k *catalog.Key) []kms.Tag {
-	return gate.Each(slices.Sorted(maps.Keys(k.Tags)), func(name string) kms.Tag { return kms.Tag{Key: name, Value: k.Tags[name]} })
+	return paging.Each(slices.Sorted(maps.Keys(k.Tags)), func(name string) kms.Tag { return kms.Tag{Key: name, Value: k.Tags[name]} })
 }

@@ -57,9 +57,9 @@ type (
 )
 
 func transitUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpDescribeKey].Or(gate.Reading(gate.Unchecked, describeTransit))
-	all[kms.OpListAliases].Or(gate.Reading(gate.Unchecked, listTransit))
-	all[kms.OpScheduleKeyDeletion].Or(gate.Changing(gate.Unchecked, deleteTransit, replayDeletion, gate.Knows(ofTransitDeletion), gate.Tells(deletionElements)))
+	all[kms.OpDescribeKey].Or(gate.Reading(nil, describeTransit))
+	all[kms.OpListAliases].Or(gate.Reading(nil, listTransit))
+	all[kms.OpScheduleKeyDeletion].Or(gate.Changing(nil, deleteTransit, replayDeletion, gate.Knows(ofTransitDeletion), gate.Tells(deletionElements)))
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
 		all[op].Or(gate.Changing(noteMinVersions, setMinVersions, replayKey, gate.Knows(trailingDays)))
 	}

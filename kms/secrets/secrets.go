@@ -19,21 +19,22 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 	"github.com/lockstep-kms/lockstep/level"
 )
 
 // Bind binds the operations on secrets.
 func Bind(t *gate.Table) {
 	t.Takers["SecretName"] = gate.Texted(takeName)
-	t.Uses[kms.OpGetSecret] = gate.Reading(gate.Unchecked, get, gate.Tells(gotElements))
+	t.Uses[kms.OpGetSecret] = gate.Reading(nil, get, gate.Tells(gotElements))
 	t.Uses[kms.OpPutSecret] = gate.Changing(checkPut, put, replayPut, gate.Takes("SecretVersion", takeCAS), gate.Tells(putElements))
-	t.Uses[kms.OpDescribeSecret] = gate.Reading(gate.Unchecked, describe)
-	t.Uses[kms.OpListSecrets] = gate.Reading(gate.Unchecked, list)
+	t.Uses[kms.OpDescribeSecret] = gate.Reading(nil, describe)
+	t.Uses[kms.OpListSecrets] = gate.Reading(nil, list)
 	t.Uses[kms.OpUpdateSecret] = gate.Changing(checkUpdate, update, replay)
 	t.Uses[kms.OpDeleteSecretVersions] = gate.Changing(checkVersions, eachVersion("secret.hidden", hide), replay)
 	t.Uses[kms.OpUndeleteSecretVersions] = gate.Changing(checkVersions, eachVersion("secret.shown", show), replay)
 	t.Uses[kms.OpDestroySecretVersions] = gate.Changing(checkVersions, eachVersion("secret.versions_destroyed", destroyValue), replay)
-	t.Uses[kms.OpDestroySecret] = gate.Changing(gate.Unchecked, destroy, replay)
+	t.Uses[kms.OpDestroySecret] = gate.Changing(nil, destroy, replay)
 }
 
 // typeSecret is the type of the resource in audit records.
@@ -135,7 +136,7 @@ func describe(r *gate.Request, q *kms.SecretRequest) (any, error) {
 		return nil, err
 	}
 	return &kms.SecretAnswer{Name: s.Name, ARN: arnOf(r, s.Name), CreatedAt: kms.Time(s.Created), UpdatedAt: kms.Time(s.Updated),
-		Versions:    gate.Each(s.Versions, func(v kms.SecretVersion) kms.SecretVersionEntry { return entry(r, v) }),
+		Versions:    paging.Each(s.Versions, func(v kms.SecretVersion) kms.SecretVersionEntry { return entry(r, v) }),
 		MaxVersions: s.MaxVersions, CASRequired: s.CASRequired, Metadata: s.Metadata}, nil
 }
 
@@ -144,7 +145,7 @@ func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 	if err := allow(r, r.Op, q.Prefix); err != nil {
 		return nil, err
 	}
-	p, err := r.Page(q.Marker, q.Limit, 100)
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +159,7 @@ func list(r *gate.Request, q *kms.ListSecretsRequest) (any, error) {
 			break
 		}
 	}
-	names, next := gate.Cut(p, names, func(name string) string { return name })
+	names, next := paging.Cut(p, names, func(name string) string { return name })
 	if q.KeyID != "" {
 		if names, err = underKey(r, names); err != nil {
 			return nil, err

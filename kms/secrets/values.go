@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/keys"
 	"github.com/lockstep-kms/lockstep/kms/material"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 const (
@@ -168,7 +169,7 @@ func replayPut(r *gate.Request, rs *gate.Records) (any, error) {
 }
 
 func putElements(_ *gate.Request, a *kms.PutSecretAnswer) []audit.Pair {
-	return gate.AppendList([]audit.Pair{audit.Int("version", int64(a.Version.Version))}, "destroyedVersions", gate.Each(a.Destroyed, strconv.Itoa))
+	return audit.AppendList([]audit.Pair{audit.Int("version", int64(a.Version.Version))}, "destroyedVersions", paging.Each(a.Destroyed, strconv.Itoa))
 }
 
 func gotElements(_ *gate.Request, a *kms.GetSecretAnswer) []audit.Pair {

@@ -8,6 +8,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/check"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
 // maxVersions is how many versions a secret keeps: one transaction can destroy them all.
@@ -17,7 +18,7 @@ func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	if len(q.Versions) == 0 && r.Op == kms.OpDestroySecretVersions {
 		return kms.Errorf(kms.CodeValidation, "Name the versions to destroy.")
 	}
-	gate.NoteList(r, "versions", gate.Each(q.Versions, strconv.Itoa))
+	gate.NoteList(r, "versions", paging.Each(q.Versions, strconv.Itoa))
 	return nil
 }
 

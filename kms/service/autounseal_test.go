@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -55,22 +56,22 @@ func TestAutoUnseal(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Provider: p})
 	w.TakeLevel()
 	share := []kms.SensitiveString{w.KeyShare()}
-	keys := func(op *kms.Operation, request any) []kms.AutoUnsealKey {
+	keys := func(op *kms.Operation, request any) []ceremony.AutoUnsealKey {
 		t.Helper()
 		answer, err := w.Do(w.Root, op, request)
 		want(t, op.Name, err, "")
-		return answer.(*kms.AutoUnsealAnswer).Keys
+		return answer.(*ceremony.AutoUnsealAnswer).Keys
 	}
 	if got := keys(kms.OpGetAutoUnseal, &kms.Empty{}); len(got) != 0 {
 		t.Fatalf("%+v", got)
 	}
-	_, err := w.Do(w.alice, kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: share})
+	_, err := w.Do(w.alice, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: share})
 	want(t, "a tenant", err, kms.CodeAccessDenied)
-	_, err = w.Do(w.Root, kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1x"}})
+	_, err = w.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1x"}})
 	want(t, "no share", err, kms.CodeInvalidShare)
 
 	for range 2 { // the second time the key takes the place of the first
-		got := keys(kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: share})
+		got := keys(kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: share})
 		if len(got) != 1 || got[0].Void || !strings.HasPrefix(got[0].Name, "file:") {
 			t.Fatalf("%+v", got)
 		}
@@ -85,9 +86,9 @@ func TestAutoUnseal(t *testing.T) {
 		t.Error("a share is on the audit trail")
 	}
 
-	_, err = w.Do(w.Root, kms.OpRemoveAutoUnseal, &kms.RemoveAutoUnsealRequest{Name: "file:other"})
+	_, err = w.Do(w.Root, kms.OpRemoveAutoUnseal, &ceremony.RemoveAutoUnsealRequest{Name: "file:other"})
 	want(t, "another name", err, kms.CodeNotFound)
-	if got := keys(kms.OpRemoveAutoUnseal, &kms.RemoveAutoUnsealRequest{Name: keys(kms.OpGetAutoUnseal, &kms.Empty{})[0].Name}); len(got) != 0 {
+	if got := keys(kms.OpRemoveAutoUnseal, &ceremony.RemoveAutoUnsealRequest{Name: keys(kms.OpGetAutoUnseal, &kms.Empty{})[0].Name}); len(got) != 0 {
 		t.Errorf("%+v", got)
 	}
 	if err := opensBy(t, w, p); err == nil {
@@ -101,16 +102,16 @@ func TestRekeyEndsAutoUnseal(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Provider: p})
 	w.TakeLevel()
 	add := func(shares ...kms.SensitiveString) error {
-		_, err := w.Do(w.Root, kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: shares})
+		_, err := w.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: shares})
 		return err
 	}
 	want(t, "add", add(w.KeyShare()), "")
-	answer, err := w.Do(w.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: []kms.SensitiveString{w.KeyShare()}})
+	answer, err := w.Do(w.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: []kms.SensitiveString{w.KeyShare()}})
 	want(t, "rekey", err, "")
-	made := answer.(*kms.RekeyAnswer)
-	answer, err = w.Do(w.Root, kms.OpRekeyFinish, &kms.KeySharesRequest{KeyShares: made.Shares})
+	made := answer.(*ceremony.RekeyAnswer)
+	answer, err = w.Do(w.Root, kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: made.Shares})
 	want(t, "finish", err, "")
-	if ended := answer.(*kms.RekeyFinishAnswer).AutoUnsealEnded; len(ended) != 1 || !strings.HasPrefix(ended[0], "file:") {
+	if ended := answer.(*ceremony.RekeyFinishAnswer).AutoUnsealEnded; len(ended) != 1 || !strings.HasPrefix(ended[0], "file:") {
 		t.Errorf("%q ended", ended)
 	}
 	if err := opensBy(t, w, p); err == nil {
@@ -146,7 +147,7 @@ func TestAutoUnsealRefusals(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Provider: k})
 	refused := func(n *servicetest.Node, code kms.Code, says string) {
 		t.Helper()
-		_, err := n.Do(w.Root, kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{w.KeyShare()}})
+		_, err := n.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{w.KeyShare()}})
 		if kms.CodeOf(err) != code || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v, want %s: %s", err, code, says)
 		}
@@ -169,18 +170,18 @@ func TestAutoUnsealDuringARekey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{Provider: k})
 	w.TakeLevel()
 	old := []kms.SensitiveString{w.KeyShare()}
-	answer, err := w.Do(w.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: old})
+	answer, err := w.Do(w.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: old})
 	want(t, "rekey", err, "")
 	k.before = func() error {
-		_, err := w.Do(w.Root, kms.OpRekeyFinish, &kms.KeySharesRequest{KeyShares: answer.(*kms.RekeyAnswer).Shares})
+		_, err := w.Do(w.Root, kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: answer.(*ceremony.RekeyAnswer).Shares})
 		return err
 	}
-	if _, err := w.Do(w.Root, kms.OpAddAutoUnseal, &kms.AddAutoUnsealRequest{KeyShares: old}); kms.CodeOf(err) != kms.CodeConflict {
+	if _, err := w.Do(w.Root, kms.OpAddAutoUnseal, &ceremony.AddAutoUnsealRequest{KeyShares: old}); kms.CodeOf(err) != kms.CodeConflict {
 		t.Errorf("the old shares: %v", err)
 	}
 	answer, err = w.Do(w.Root, kms.OpGetAutoUnseal, &kms.Empty{})
 	want(t, "get", err, "")
-	if got := answer.(*kms.AutoUnsealAnswer).Keys; len(got) != 0 {
+	if got := answer.(*ceremony.AutoUnsealAnswer).Keys; len(got) != 0 {
 		t.Errorf("%+v", got)
 	}
 }

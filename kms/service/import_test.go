@@ -130,28 +130,28 @@ func (w *world) pass(t testing.TB, d time.Duration) {
 	}
 }
 
-// ceremony is an import with one wrapping key.
-type ceremony struct {
+// importing is an import with one wrapping key.
+type importing struct {
 	do        doer
 	key       string
 	algorithm kms.WrappingAlgorithm
 	answer    *kms.GetParametersForImportAnswer
 }
 
-func (do doer) ceremony(t testing.TB, key string, a kms.WrappingAlgorithm, spec kms.KeySpec) *ceremony {
+func (do doer) ceremony(t testing.TB, key string, a kms.WrappingAlgorithm, spec kms.KeySpec) *importing {
 	t.Helper()
 	answer := do.must(t, kms.OpGetParametersForImport, &kms.GetParametersForImportRequest{KeyID: key, WrappingAlgorithm: a, WrappingKeySpec: spec})
-	return &ceremony{do, key, a, answer.(*kms.GetParametersForImportAnswer)}
+	return &importing{do, key, a, answer.(*kms.GetParametersForImportAnswer)}
 }
 
 // begin is the usual ceremony.
-func (do doer) begin(t testing.TB, key string) *ceremony {
+func (do doer) begin(t testing.TB, key string) *importing {
 	t.Helper()
 	return do.ceremony(t, key, kms.WrapRSAESOAEPSHA256, kms.RSA2048)
 }
 
 // wrap encrypts material as a customer does.
-func (c *ceremony) wrap(t testing.TB, plain []byte) []byte {
+func (c *importing) wrap(t testing.TB, plain []byte) []byte {
 	t.Helper()
 	public, err := x509.ParsePKIXPublicKey(c.answer.PublicKey)
 	if err != nil {
@@ -183,7 +183,7 @@ func (c *ceremony) wrap(t testing.TB, plain []byte) []byte {
 	return append(oaep(kek), wrapped...)
 }
 
-func (c *ceremony) request(t testing.TB, plain []byte, changes ...func(*kms.ImportKeyMaterialRequest)) *kms.ImportKeyMaterialRequest {
+func (c *importing) request(t testing.TB, plain []byte, changes ...func(*kms.ImportKeyMaterialRequest)) *kms.ImportKeyMaterialRequest {
 	t.Helper()
 	q := &kms.ImportKeyMaterialRequest{KeyID: c.key, ImportToken: c.answer.ImportToken, EncryptedKeyMaterial: c.wrap(t, plain), ExpirationModel: kms.MaterialDoesNotExpire}
 	for _, change := range changes {
@@ -193,7 +193,7 @@ func (c *ceremony) request(t testing.TB, plain []byte, changes ...func(*kms.Impo
 }
 
 // bring imports material and returns its id.
-func (c *ceremony) bring(t testing.TB, plain []byte, changes ...func(*kms.ImportKeyMaterialRequest)) string {
+func (c *importing) bring(t testing.TB, plain []byte, changes ...func(*kms.ImportKeyMaterialRequest)) string {
 	t.Helper()
 	return c.do.must(t, kms.OpImportKeyMaterial, c.request(t, plain, changes...)).(*kms.KeyMaterialAnswer).KeyMaterialID
 }
@@ -368,7 +368,7 @@ func TestImportOfLongMacKeys(t *testing.T) {
 	}
 }
 
-func (w *world) otherMaterial(t *testing.T, do doer, c *ceremony, spec kms.KeySpec) {
+func (w *world) otherMaterial(t *testing.T, do doer, c *importing, spec kms.KeySpec) {
 	t.Helper()
 	other, _ := customers(t, do, spec)
 	w.refused(t, "other material", do, kms.OpImportKeyMaterial, c.request(t, other), kms.CodeIncorrectKeyMaterial)

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
 )
 
@@ -42,18 +43,18 @@ func newRekeying(t *testing.T) *rekeying {
 }
 
 // begin begins a rekey to 2 of 3 shares.
-func (c *rekeying) begin(t *testing.T, sharesOnly bool) *kms.RekeyAnswer {
+func (c *rekeying) begin(t *testing.T, sharesOnly bool) *ceremony.RekeyAnswer {
 	t.Helper()
-	answer, err := c.Do(c.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: sharesOnly, KeyShares: []kms.SensitiveString{c.KeyShare()}})
+	answer, err := c.Do(c.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: sharesOnly, KeyShares: []kms.SensitiveString{c.KeyShare()}})
 	want(t, "rekey", err, "")
-	return answer.(*kms.RekeyAnswer)
+	return answer.(*ceremony.RekeyAnswer)
 }
 
-func (c *rekeying) status(t *testing.T) *kms.RekeyStatusAnswer {
+func (c *rekeying) status(t *testing.T) *ceremony.RekeyStatusAnswer {
 	t.Helper()
 	answer, err := c.Do(c.Root, kms.OpRekeyStatus, &kms.Empty{})
 	want(t, "status", err, "")
-	return answer.(*kms.RekeyStatusAnswer)
+	return answer.(*ceremony.RekeyStatusAnswer)
 }
 
 // sealedUnder returns how many live records are sealed under a keyring term.
@@ -63,8 +64,8 @@ func (c *rekeying) sealedUnder(term uint32) uint64 {
 	return with - below
 }
 
-func finishWith(shares ...kms.SensitiveString) *kms.KeySharesRequest {
-	return &kms.KeySharesRequest{KeyShares: shares}
+func finishWith(shares ...kms.SensitiveString) *ceremony.KeySharesRequest {
+	return &ceremony.KeySharesRequest{KeyShares: shares}
 }
 
 // decrypts has a node decrypt the ciphertext from before the rekey.
@@ -91,12 +92,12 @@ func TestRekey(t *testing.T) {
 	}
 	answer, err := c.Do(c.Root, kms.OpRekeyProve, finishWith(made.Shares[2]))
 	want(t, "prove", err, "")
-	if p := answer.(*kms.RekeyStatusAnswer).Pending; !slices.Equal(p.Proven, []int{3}) || !slices.Equal(p.Missing, []int{1, 2}) {
+	if p := answer.(*ceremony.RekeyStatusAnswer).Pending; !slices.Equal(p.Proven, []int{3}) || !slices.Equal(p.Missing, []int{1, 2}) {
 		t.Fatalf("%+v", p)
 	}
 	answer, err = c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares[0], made.Shares[2]))
 	want(t, "finish", err, "")
-	if f := answer.(*kms.RekeyFinishAnswer); f.Threshold != 2 || f.Shares != 3 || !slices.Equal(f.Missing, []int{2}) || f.Missed != nil {
+	if f := answer.(*ceremony.RekeyFinishAnswer); f.Threshold != 2 || f.Shares != 3 || !slices.Equal(f.Missing, []int{2}) || f.Missed != nil {
 		t.Fatalf("%+v", f)
 	}
 	if s := c.status(t); s.Pending != nil || s.Threshold != 2 || s.Shares != 3 {
@@ -140,7 +141,7 @@ func TestRekeySharesOnly(t *testing.T) {
 	c.third.Break(servicetest.Faults{Deaf: true, Unwell: true})
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	want(t, "finish", err, "")
-	if f := answer.(*kms.RekeyFinishAnswer); f.Missed != nil {
+	if f := answer.(*ceremony.RekeyFinishAnswer); f.Missed != nil {
 		t.Errorf("%v are to be unsealed", f.Missed)
 	}
 	for _, n := range []*servicetest.Node{c.Node, c.second, c.third} {
@@ -168,11 +169,11 @@ func TestRekeyRefusals(t *testing.T) {
 	}
 	refused("finish without a rekey", kms.OpRekeyFinish, finishWith(old...), kms.CodeNotFound)
 	refused("cancel without a rekey", kms.OpRekeyCancel, &kms.Empty{}, kms.CodeNotFound)
-	refused("3 of 2", kms.OpRekey, &kms.RekeyRequest{Shares: 2, Threshold: 3, KeyShares: old}, kms.CodeValidation)
-	refused("no shares", kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2}, kms.CodeValidation)
-	refused("no share", kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: []kms.SensitiveString{"lockstep1x"}}, kms.CodeInvalidShare)
+	refused("3 of 2", kms.OpRekey, &ceremony.RekeyRequest{Shares: 2, Threshold: 3, KeyShares: old}, kms.CodeValidation)
+	refused("no shares", kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2}, kms.CodeValidation)
+	refused("no share", kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: []kms.SensitiveString{"lockstep1x"}}, kms.CodeInvalidShare)
 	made := c.begin(t, false)
-	refused("another rekey", kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: old}, kms.CodeConflict)
+	refused("another rekey", kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: old}, kms.CodeConflict)
 	refused("old shares", kms.OpRekeyFinish, finishWith(old...), kms.CodeShareSuperseded)
 	refused("old shares", kms.OpRekeyProve, finishWith(old...), kms.CodeShareSuperseded)
 	refused("one of two", kms.OpRekeyFinish, finishWith(made.Shares[0]), kms.CodeValidation)
@@ -200,7 +201,7 @@ func TestRekeyWithoutAMember(t *testing.T) {
 	c.third.Break(servicetest.Faults{Deaf: true, Unwell: true})
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	want(t, "a member cannot be reached", err, "")
-	if f := answer.(*kms.RekeyFinishAnswer); !slices.Equal(f.Missed, []string{"node-3"}) {
+	if f := answer.(*ceremony.RekeyFinishAnswer); !slices.Equal(f.Missed, []string{"node-3"}) {
 		t.Fatalf("%+v", f)
 	}
 	c.decryptsOn(t, c.second)
@@ -252,7 +253,7 @@ func TestRekeyAlone(t *testing.T) {
 	c.Break(servicetest.Faults{Alone: func() bool { looks++; return looks <= 2 }}) // one question, and one look at the members
 	answer, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
 	want(t, "the others are back", err, "")
-	if f := answer.(*kms.RekeyFinishAnswer); f.Missed != nil {
+	if f := answer.(*ceremony.RekeyFinishAnswer); f.Missed != nil {
 		t.Fatalf("%+v", f)
 	}
 	for _, n := range []*servicetest.Node{c.Node, c.second, c.third} {
@@ -276,7 +277,7 @@ func TestRekeyCrashes(t *testing.T) {
 				var shares []kms.SensitiveString
 				var request any = &kms.Empty{}
 				if step.op == kms.OpRekey {
-					request = &kms.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
+					request = &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
 				} else {
 					shares = c.begin(t, false).Shares[1:]
 					if step.op != kms.OpRekeyCancel {
@@ -324,7 +325,7 @@ func TestRekeyCrashes(t *testing.T) {
 func TestRekeyToRecipients(t *testing.T) {
 	c := newRekeying(t)
 	var holders []*age.X25519Identity
-	q := &kms.RekeyRequest{Shares: 2, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
+	q := &ceremony.RekeyRequest{Shares: 2, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
 	for range q.Shares {
 		id, err := age.GenerateX25519Identity()
 		want(t, "key pair", err, "")
@@ -336,11 +337,11 @@ func TestRekeyToRecipients(t *testing.T) {
 	want(t, "rekey", err, "")
 	again, err := c.second.Service.Do(t.Context(), call)
 	want(t, "rekey again", err, "")
-	files := first.Answer.(*kms.RekeyAnswer).Shares
+	files := first.Answer.(*ceremony.RekeyAnswer).Shares
 	pending := c.status(t).Pending
 	var shares []kms.SensitiveString
 	for i, file := range files {
-		if file != again.Answer.(*kms.RekeyAnswer).Shares[i] || string(file) != pending.EncryptedShares[i] || pending.Recipients[i] != q.Recipients[i] {
+		if file != again.Answer.(*ceremony.RekeyAnswer).Shares[i] || string(file) != pending.EncryptedShares[i] || pending.Recipients[i] != q.Recipients[i] {
 			t.Fatalf("share %d is not shown again", i+1)
 		}
 		r, err := age.Decrypt(armor.NewReader(strings.NewReader(string(file))), holders[i])
@@ -362,7 +363,7 @@ func TestRekeyToRecipients(t *testing.T) {
 // The shares of the largest set fit into their record, also with the longest keys of age. Keys of SSH for which they do not are refused.
 func TestRekeyToManyRecipients(t *testing.T) {
 	c := newRekeying(t)
-	q := &kms.RekeyRequest{Shares: 32, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
+	q := &ceremony.RekeyRequest{Shares: 32, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
 	for range q.Shares {
 		n := make([]byte, 2048)
 		rand.Read(n)
@@ -400,7 +401,7 @@ func TestRekeyRepeated(t *testing.T) {
 		}
 		return result.Answer, nil
 	}
-	q := &kms.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
+	q := &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: []kms.SensitiveString{c.KeyShare()}}
 	first, err := do(c.Node, "begin", kms.OpRekey, q)
 	want(t, "rekey", err, "")
 	_, err = do(c.second, "begin", kms.OpRekey, q)
@@ -408,18 +409,18 @@ func TestRekeyRepeated(t *testing.T) {
 	if !strings.Contains(err.Error(), "rekey cancel") {
 		t.Error(err)
 	}
-	shares := first.(*kms.RekeyAnswer).Shares
+	shares := first.(*ceremony.RekeyAnswer).Shares
 	for _, n := range []*servicetest.Node{c.Node, c.second} {
 		answer, err := do(n, "prove", kms.OpRekeyProve, finishWith(shares[0]))
 		want(t, "prove", err, "")
-		if p := answer.(*kms.RekeyStatusAnswer).Pending; !slices.Equal(p.Proven, []int{1}) {
+		if p := answer.(*ceremony.RekeyStatusAnswer).Pending; !slices.Equal(p.Proven, []int{1}) {
 			t.Errorf("%+v", p)
 		}
 	}
 	for _, n := range []*servicetest.Node{c.Node, c.second} {
 		answer, err := do(n, "finish", kms.OpRekeyFinish, finishWith(shares[1:]...))
 		want(t, "finish", err, "")
-		if f := answer.(*kms.RekeyFinishAnswer); f.RekeyID != first.(*kms.RekeyAnswer).RekeyID || f.Threshold != 2 || f.Shares != 3 || len(f.Missing) != 0 {
+		if f := answer.(*ceremony.RekeyFinishAnswer); f.RekeyID != first.(*ceremony.RekeyAnswer).RekeyID || f.Threshold != 2 || f.Shares != 3 || len(f.Missing) != 0 {
 			t.Errorf("%+v", f)
 		}
 	}
@@ -464,7 +465,7 @@ func TestSessionsOfOldKeys(t *testing.T) {
 		name               string
 		sharesOnly, cancel bool
 	}{{"that is cancelled", false, true}, {"of the shares only", true, false}, {"of everything", false, false}, {"once more", false, false}} {
-		began, err := c.Do(c.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: step.sharesOnly, KeyShares: shares})
+		began, err := c.Do(c.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: step.sharesOnly, KeyShares: shares})
 		want(t, "a rekey "+step.name, err, "")
 		if knows(forged(between, c.Now()+3_600_000)) {
 			t.Errorf("old keys make a session during a rekey %s", step.name)
@@ -472,7 +473,7 @@ func TestSessionsOfOldKeys(t *testing.T) {
 		if step.cancel {
 			_, err = c.Do(c.Root, kms.OpRekeyCancel, &kms.Empty{})
 		} else {
-			shares = began.(*kms.RekeyAnswer).Shares[:2]
+			shares = began.(*ceremony.RekeyAnswer).Shares[:2]
 			_, err = c.Do(c.Root, kms.OpRekeyFinish, finishWith(shares...))
 		}
 		want(t, "the end of a rekey "+step.name, err, "")

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
 )
 
@@ -37,7 +38,7 @@ func rekeyed(t *testing.T) *rekeying {
 }
 
 // finish does a whole rekey.
-func (c *rekeying) finish(t *testing.T) *kms.RekeyAnswer {
+func (c *rekeying) finish(t *testing.T) *ceremony.RekeyAnswer {
 	t.Helper()
 	made := c.begin(t, false)
 	_, err := c.Do(c.Root, kms.OpRekeyFinish, finishWith(made.Shares...))
@@ -219,7 +220,7 @@ func TestRetire(t *testing.T) {
 	c.Advance(7*24*time.Hour + time.Minute)
 	run("tombstones", false)
 	c.DropTombstones()
-	_, err = c.Do(c.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: made.Shares[1:]})
+	_, err = c.Do(c.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: made.Shares[1:]})
 	want(t, "another rekey", err, "")
 	run("another rekey", false)
 	_, err = c.Do(c.Root, kms.OpRekeyCancel, &kms.Empty{})
@@ -272,9 +273,9 @@ func TestRetireDespiteNewShares(t *testing.T) {
 	made := c.finish(t)
 	until := c.status(t).OldKeys.Until
 	c.Advance(3 * 24 * time.Hour)
-	again, err := c.Do(c.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: true, KeyShares: made.Shares[1:]})
+	again, err := c.Do(c.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: true, KeyShares: made.Shares[1:]})
 	want(t, "a rekey of the shares only", err, "")
-	_, err = c.Do(c.Root, kms.OpRekeyFinish, finishWith(again.(*kms.RekeyAnswer).Shares[:2]...))
+	_, err = c.Do(c.Root, kms.OpRekeyFinish, finishWith(again.(*ceremony.RekeyAnswer).Shares[:2]...))
 	want(t, "its end", err, "")
 	if now := c.status(t).OldKeys.Until; now.After(until) {
 		t.Errorf("the old keys stay until %v, not %v", now, until)

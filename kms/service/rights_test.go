@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
 )
 
@@ -211,29 +212,29 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpTakeLevel:          {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpHoldLevel:          {request: func(*topic) any { return &kms.HoldLevelRequest{} }},
 	kms.OpRekey: {request: func(*topic) any {
-		return &kms.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+		return &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},
 	kms.OpRekeyStatus:       {request: func(*topic) any { return &kms.Empty{} }},
-	kms.OpDestructionStatus: {request: func(*topic) any { return &kms.DestructionStatusRequest{} }},
+	kms.OpDestructionStatus: {request: func(*topic) any { return &ceremony.DestructionStatusRequest{} }},
 	kms.OpGetClusterStatus:  {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpRekeyProve: {request: func(*topic) any {
-		return &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+		return &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},
 	kms.OpRekeyFinish: {request: func(*topic) any {
-		return &kms.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+		return &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},
 	kms.OpGetAutoUnseal: {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpAddAutoUnseal: {request: func(*topic) any {
-		return &kms.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+		return &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},
-	kms.OpRemoveAutoUnseal: {request: func(*topic) any { return &kms.RemoveAutoUnsealRequest{Name: "file:a"} }},
+	kms.OpRemoveAutoUnseal: {request: func(*topic) any { return &ceremony.RemoveAutoUnsealRequest{Name: "file:a"} }},
 	kms.OpRekeyCancel:      {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpSaveSnapshot:     {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpStageSnapshot: {request: func(*topic) any {
-		return &kms.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")}
+		return &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")}
 	}},
 	kms.OpRestoreSnapshot: {request: func(*topic) any {
-		return &kms.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}}
+		return &ceremony.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}}
 	}},
 	kms.OpReleaseRestored: {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpSeal:            {request: func(*topic) any { return &kms.SealRequest{} }},

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 )
@@ -54,9 +54,9 @@ type Unsealer struct {
 	failed int       // times in this situation
 
 	mu    sync.Mutex
-	state kms.AutoUnseal // guarded by mu
-	needs []string       // guarded by mu: see Clusters
-	why   string         // guarded by mu: what the log said last
+	state ceremony.AutoUnseal // guarded by mu
+	needs []string            // guarded by mu: see Clusters
+	why   string              // guarded by mu: what the log said last
 }
 
 // situation is what an attempt depends on: in another one it is made at once.
@@ -67,7 +67,7 @@ type situation struct {
 }
 
 // State says how it stands; "" when the node has no provider.
-func (u *Unsealer) State() kms.AutoUnseal {
+func (u *Unsealer) State() ceremony.AutoUnseal {
 	if u == nil {
 		return ""
 	}
@@ -88,7 +88,7 @@ func (u *Unsealer) Clusters() []string {
 
 // Run looks after the node until ctx ends.
 func (u *Unsealer) Run(ctx context.Context) {
-	u.note(kms.AutoUnsealWaiting, nil)
+	u.note(ceremony.AutoUnsealWaiting, nil)
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {
@@ -105,7 +105,7 @@ func (u *Unsealer) look(ctx context.Context) {
 	c, epoch, known := u.Node.SealConfig()
 	if !known {
 		if u.Node.Sealed() {
-			u.note(kms.AutoUnsealWaiting, nil)
+			u.note(ceremony.AutoUnsealWaiting, nil)
 		}
 		return
 	}
@@ -118,9 +118,9 @@ func (u *Unsealer) look(ctx context.Context) {
 	if len(c.Wrappers) > 0 {
 		only, known := u.Node.SharesOnly(ctx)
 		if only || !known && u.seen.sealed {
-			state := kms.AutoUnsealShares
+			state := ceremony.AutoUnsealShares
 			if !only {
-				state = kms.AutoUnsealWaiting
+				state = ceremony.AutoUnsealWaiting
 			}
 			u.note(state, nil)
 			u.due = time.Now().Add(askAgain)
@@ -136,14 +136,14 @@ func (u *Unsealer) look(ctx context.Context) {
 	u.mu.Unlock()
 	switch {
 	case errors.Is(err, errNoWrapper):
-		u.note(kms.AutoUnsealMissing, err)
+		u.note(ceremony.AutoUnsealMissing, err)
 	case err != nil:
-		u.note(kms.AutoUnsealFailing, err)
+		u.note(ceremony.AutoUnsealFailing, err)
 	case slices.Contains(needs, hex.EncodeToString(c.ClusterID[:])):
-		u.note(kms.AutoUnsealCycle, errCycle)
+		u.note(ceremony.AutoUnsealCycle, errCycle)
 		u.seen.sealed = false
 	default:
-		u.note(kms.AutoUnsealReady, nil)
+		u.note(ceremony.AutoUnsealReady, nil)
 		u.seen.sealed = false
 	}
 	wait := testEvery
@@ -183,7 +183,7 @@ func (u *Unsealer) attempt(ctx context.Context, c seal.Config, epoch uint64) err
 }
 
 // note keeps the state, and logs what is new of it.
-func (u *Unsealer) note(state kms.AutoUnseal, err error) {
+func (u *Unsealer) note(state ceremony.AutoUnseal, err error) {
 	why := fmt.Sprint(err)
 	u.mu.Lock()
 	before, said := u.state, u.why
@@ -193,17 +193,17 @@ func (u *Unsealer) note(state kms.AutoUnseal, err error) {
 		return
 	}
 	switch {
-	case state == kms.AutoUnsealShares:
+	case state == ceremony.AutoUnsealShares:
 		u.Logger.Warn("an operator has sealed the node or the cluster: only key shares unseal it ('lockstep operator unseal')")
-	case state == kms.AutoUnsealCycle:
+	case state == ceremony.AutoUnsealCycle:
 		u.Logger.Warn("two clusters unseal each other", "provider", u.At, "error", err)
 	case err != nil && u.seen.sealed:
 		u.Logger.Warn("the node did not unseal by itself and tries again; key shares unseal it at any time ('lockstep operator unseal')", "provider", u.At, "error", err)
 	case err != nil:
 		u.Logger.Warn("the node would not unseal by itself after a restart", "provider", u.At, "error", err)
-	case state == kms.AutoUnsealReady && u.seen.sealed:
+	case state == ceremony.AutoUnsealReady && u.seen.sealed:
 		u.Logger.Info("the node has unsealed itself", "provider", u.At)
-	case state == kms.AutoUnsealReady && (before == kms.AutoUnsealFailing || before == kms.AutoUnsealMissing):
+	case state == ceremony.AutoUnsealReady && (before == ceremony.AutoUnsealFailing || before == ceremony.AutoUnsealMissing):
 		u.Logger.Info("the node can unseal by itself again", "provider", u.At)
 	}
 }

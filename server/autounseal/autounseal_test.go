@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/secret"
@@ -116,7 +116,7 @@ func run(t *testing.T, f func(*world, *Unsealer)) {
 	})
 }
 
-func (w *world) is(u *Unsealer, state kms.AutoUnseal, sealed bool) {
+func (w *world) is(u *Unsealer, state ceremony.AutoUnseal, sealed bool) {
 	w.t.Helper()
 	synctest.Wait()
 	if got := u.State(); got != state || w.Sealed() != sealed {
@@ -126,14 +126,14 @@ func (w *world) is(u *Unsealer, state kms.AutoUnseal, sealed bool) {
 
 func TestUnseals(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 		if len(w.by) != 1 || w.by[0] != "file:a" {
 			t.Errorf("unsealed by %q", w.by)
 		}
 		// The cluster went on to keys that the node did not get.
 		w.set(func() { w.sealed = true })
 		time.Sleep(2 * lookEvery)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
 
@@ -141,7 +141,7 @@ func TestProviderFails(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.set(func() { w.sealed, w.fails = true, errors.New("nobody is there") })
 		time.Sleep(time.Hour)
-		w.is(u, kms.AutoUnsealFailing, true)
+		w.is(u, ceremony.AutoUnsealFailing, true)
 		if w.asked < 60 || w.asked > 150 {
 			t.Errorf("the provider was asked %d times in an hour", w.asked)
 		}
@@ -150,20 +150,20 @@ func TestProviderFails(t *testing.T) {
 		}
 		w.set(func() { w.fails = nil })
 		time.Sleep(lastRetry)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
 
 // That a restart would leave the node sealed is known before.
 func TestTestsWhileUnsealed(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 		w.set(func() { w.fails = errors.New("the credentials have expired") })
 		time.Sleep(testEvery)
-		w.is(u, kms.AutoUnsealFailing, false)
+		w.is(u, ceremony.AutoUnsealFailing, false)
 		w.set(func() { w.fails = nil })
 		time.Sleep(lastRetry)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 		if !strings.Contains(w.log.String(), "would not unseal by itself") || !strings.Contains(w.log.String(), "by itself again") {
 			t.Error(w.log.String())
 		}
@@ -174,13 +174,13 @@ func TestSharesOnly(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.set(func() { w.sealed, w.sharesOnly, w.asked = true, true, 0 })
 		time.Sleep(time.Hour)
-		w.is(u, kms.AutoUnsealShares, true)
+		w.is(u, ceremony.AutoUnsealShares, true)
 		if w.asked != 0 {
 			t.Errorf("the provider was asked %d times", w.asked)
 		}
 		w.set(func() { w.sealed, w.sharesOnly = false, false }) // by shares
 		time.Sleep(2 * lookEvery)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
 
@@ -195,7 +195,7 @@ func TestNoKey(t *testing.T) {
 			run(t, func(w *world, u *Unsealer) {
 				w.set(func() { w.sealed, w.asked, w.config.MAC[0] = true, 0, w.config.MAC[0]+1; change(w, u) })
 				time.Sleep(time.Hour)
-				w.is(u, kms.AutoUnsealMissing, true)
+				w.is(u, ceremony.AutoUnsealMissing, true)
 				if w.asked != 0 || !strings.Contains(w.log.String(), "auto-unseal add") {
 					t.Errorf("the provider was asked %d times: %s", w.asked, w.log.String())
 				}
@@ -209,23 +209,23 @@ func TestOtherKeyFile(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
 		w.set(func() { w.sealed, w.fails = true, fmt.Errorf("%w: a, not b", provider.ErrOtherKey) })
 		time.Sleep(time.Hour)
-		w.is(u, kms.AutoUnsealMissing, true)
+		w.is(u, ceremony.AutoUnsealMissing, true)
 	})
 }
 
 // A cluster that has the key and is unsealed by this one helps only as long as one of the two is up.
 func TestCycle(t *testing.T) {
 	run(t, func(w *world, u *Unsealer) {
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 		w.set(func() { w.clusters = []string{"0a", hex.EncodeToString(w.config.ClusterID[:])} })
 		time.Sleep(testEvery)
-		w.is(u, kms.AutoUnsealCycle, false)
+		w.is(u, ceremony.AutoUnsealCycle, false)
 		if got := u.Clusters(); len(got) != 2 || !strings.Contains(w.log.String(), "unseal each other") {
 			t.Errorf("%q: %s", got, w.log.String())
 		}
 		w.set(func() { w.clusters = w.clusters[:1] })
 		time.Sleep(testEvery)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 }
 
@@ -239,18 +239,18 @@ func TestWaitsForALeader(t *testing.T) {
 		}
 		w.set(func() { w.known = true })
 		time.Sleep(2 * lookEvery)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 	run(t, func(w *world, u *Unsealer) { // that it has a leader says little while no majority answers
 		w.set(func() { w.sealed, w.alone, w.asked = true, true, 0 })
 		time.Sleep(time.Hour)
-		w.is(u, kms.AutoUnsealWaiting, true)
+		w.is(u, ceremony.AutoUnsealWaiting, true)
 		if w.asked != 0 {
 			t.Errorf("asked %d times", w.asked)
 		}
 		w.set(func() { w.alone = false })
 		time.Sleep(2 * askAgain)
-		w.is(u, kms.AutoUnsealReady, false)
+		w.is(u, ceremony.AutoUnsealReady, false)
 	})
 	var none *Unsealer
 	if none.State() != "" {

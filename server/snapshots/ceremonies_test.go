@@ -15,6 +15,7 @@ import (
 	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
 	"github.com/lockstep-kms/lockstep/server/snapshots"
 )
@@ -72,7 +73,7 @@ func (w *world) stage(name byte) error {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	_, err = w.keeper.StageSnapshot(w.t.Context(), &kms.StageSnapshotRequest{Stage: stage(name), Data: state})
+	_, err = w.keeper.StageSnapshot(w.t.Context(), &ceremony.StageSnapshotRequest{Stage: stage(name), Data: state})
 	return err
 }
 
@@ -88,21 +89,21 @@ func (w *world) restore(name byte) error {
 }
 
 // agreeing restores what was staged, and agrees to what a list names.
-func (w *world) agreeing(name byte, list string) (*kms.RestoreSnapshotAnswer, error) {
-	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), &kms.RestoreSnapshotRequest{Stage: stage(name), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Agreed: list})
+func (w *world) agreeing(name byte, list string) (*ceremony.RestoreSnapshotAnswer, error) {
+	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(name), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Agreed: list})
 	return answer, err
 }
 
-func (w *world) rekey() (*kms.RekeyAnswer, error) {
-	answer, err := w.node.Do(w.Root, kms.OpRekey, &kms.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: []kms.SensitiveString{w.KeyShare()}})
+func (w *world) rekey() (*ceremony.RekeyAnswer, error) {
+	answer, err := w.node.Do(w.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: []kms.SensitiveString{w.KeyShare()}})
 	if err != nil {
 		return nil, err
 	}
-	return answer.(*kms.RekeyAnswer), nil
+	return answer.(*ceremony.RekeyAnswer), nil
 }
 
-func (w *world) finish(made *kms.RekeyAnswer) error {
-	_, err := w.node.Do(w.Root, kms.OpRekeyFinish, &kms.KeySharesRequest{KeyShares: made.Shares})
+func (w *world) finish(made *ceremony.RekeyAnswer) error {
+	_, err := w.node.Do(w.Root, kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: made.Shares})
 	return err
 }
 
@@ -211,7 +212,7 @@ func TestCeremoniesFollowEachOther(t *testing.T) {
 	w.node.Unseal()
 	answer, err := w.node.Do(w.Root, kms.OpRekeyStatus, &kms.Empty{})
 	w.must(err)
-	if s := answer.(*kms.RekeyStatusAnswer); s.Pending != nil {
+	if s := answer.(*ceremony.RekeyStatusAnswer); s.Pending != nil {
 		t.Errorf("the rekey that was cancelled is back: %+v", s.Pending)
 	}
 }
@@ -266,7 +267,7 @@ func TestDrillIsRemembered(t *testing.T) {
 	w.must(w.stage(1))
 	begun := w.State().BroughtAt()
 	w.Advance(time.Hour)
-	_, _, err := w.keeper.RestoreSnapshot(t.Context(), &kms.RestoreSnapshotRequest{Stage: stage(1), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Drill: true})
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(1), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Drill: true})
 	w.must(err)
 	done := w.State().BroughtAt()
 	w.Advance(10 * 24 * time.Hour)

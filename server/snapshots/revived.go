@@ -9,11 +9,12 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // revived says what a restore would bring back: the keys, access keys and other rights that the earlier state (then) has and the present one
 // (now) has no more. It returns the first most of them, and how many more there are. It writes all of them to list.
-func revived(then, now *catalog.View, most int, list io.Writer) (all []kms.Revived, others int) {
+func revived(then, now *catalog.View, most int, list io.Writer) (all []ceremony.Revived, others int) {
 	for _, kind := range []fsm.Kind{fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret} {
 		then.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
 			ref := fsm.Ref{Kind: kind, ID: id}
@@ -40,7 +41,7 @@ func revived(then, now *catalog.View, most int, list io.Writer) (all []kms.Reviv
 			case len(all) == most:
 				others++
 			default:
-				all = append(all, kms.Revived{What: what, Name: name, How: how})
+				all = append(all, ceremony.Revived{What: what, Name: name, How: how})
 			}
 			return true
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/platform"
 )
 
@@ -65,14 +66,14 @@ const (
 )
 
 // State returns how the backups are, as far as this node knows; nil without a schedule.
-func (s *Schedule) State() *kms.BackupAnswer {
+func (s *Schedule) State() *ceremony.BackupAnswer {
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due := s.began
-	a := &kms.BackupAnswer{Bytes: s.bytes, Failure: s.why}
+	a := &ceremony.BackupAnswer{Bytes: s.bytes, Failure: s.why}
 	if made := s.newest.Made; !made.IsZero() {
 		due = made.Truncate(s.Every).Add(s.Every)
 		a.Made = &made
@@ -84,7 +85,7 @@ func (s *Schedule) State() *kms.BackupAnswer {
 }
 
 // reach notes from when the oldest backups are. Without a schedule there are none.
-func (s *Schedule) reach(c *kms.Copies) {
+func (s *Schedule) reach(c *ceremony.Copies) {
 	if s == nil {
 		return
 	}

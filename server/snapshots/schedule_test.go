@@ -20,8 +20,8 @@ import (
 	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
@@ -133,12 +133,12 @@ func TestSchedule(t *testing.T) {
 		n := newNode(t, "a", place.Directory{Path: dir}, true)
 		reach := func(want time.Time) {
 			t.Helper()
-			var c kms.Copies
+			var c ceremony.Copies
 			if n.reach(&c); c.Trouble || c.Backups != want.UnixMilli() || c.Keep != (96*time.Hour).Milliseconds() || c.Kept != time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() {
 				t.Errorf("the oldest backups are %+v, want %v", c, want)
 			}
 		}
-		var c kms.Copies
+		var c ceremony.Copies
 		if n.reach(&c); !c.Trouble {
 			t.Errorf("before it has looked: %+v", c)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/seal"
 )
@@ -50,16 +51,16 @@ type Keeper struct {
 }
 
 // SaveSnapshot implements gate.Cluster. The backup is written while it is read, of the state that the node has then.
-func (k *Keeper) SaveSnapshot() *kms.SnapshotAnswer {
-	return &kms.SnapshotAnswer{Content: func(w io.Writer) error {
+func (k *Keeper) SaveSnapshot() *ceremony.SnapshotAnswer {
+	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
 		_, err := k.Write(w)
 		return err
 	}}
 }
 
 // Copies implements gate.Cluster.
-func (k *Keeper) Copies() kms.Copies {
-	c := kms.Copies{Node: k.Name}
+func (k *Keeper) Copies() ceremony.Copies {
+	c := ceremony.Copies{Node: k.Name}
 	var err error
 	if c.Log, c.Snapshots, err = k.Reach(); err != nil {
 		k.Logger.Warn("it cannot be said how far back the log and the snapshots of this node go", "error", err)
@@ -74,13 +75,13 @@ func (k *Keeper) Write(w io.Writer) (*backup.Manifest, error) {
 }
 
 // StageSnapshot implements gate.Cluster.
-func (k *Keeper) StageSnapshot(ctx context.Context, q *kms.StageSnapshotRequest) (uint64, error) {
+func (k *Keeper) StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (uint64, error) {
 	stage, err := stageOf(q.Stage, q.Part)
 	if err != nil {
 		return 0, err
 	}
-	if len(q.Data) == 0 || len(q.Data) > kms.StagedBytes {
-		return 0, kms.Errorf(kms.CodeValidation, "A part of a staged state has 1 to %d bytes.", kms.StagedBytes)
+	if len(q.Data) == 0 || len(q.Data) > ceremony.StagedBytes {
+		return 0, kms.Errorf(kms.CodeValidation, "A part of a staged state has 1 to %d bytes.", ceremony.StagedBytes)
 	}
 	if err := mayBegin(k.FSM.View()); err != nil {
 		return 0, err
@@ -88,7 +89,7 @@ func (k *Keeper) StageSnapshot(ctx context.Context, q *kms.StageSnapshotRequest)
 	if q.Part == 0 { // one restore at a time: what another one left is in its way
 		k.drop(ctx, func(id fsm.ID) bool { return !strings.HasPrefix(string(id), string(stage[:])) })
 	}
-	const each = kms.StagedBytes / stagedPart
+	const each = ceremony.StagedBytes / stagedPart
 	var writing sync.WaitGroup
 	var outcomes [each]fsm.Outcome
 	var errs [each]error
@@ -137,7 +138,7 @@ func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, wr
 }
 
 // RestoreSnapshot implements gate.Cluster. Everything is verified before anything is changed.
-func (k *Keeper) RestoreSnapshot(ctx context.Context, q *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, uint64, error) {
+func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	stage, err := stageOf(q.Stage, q.Parts)
 	if err != nil {
 		return nil, 0, err
@@ -205,7 +206,7 @@ func (k *Keeper) mayRestore(m *backup.Manifest) error {
 }
 
 // judge opens the state with the backup's shares, down to every record, and says what it would change.
-func (k *Keeper) judge(ctx context.Context, state *fsm.FSM, m *backup.Manifest, q *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, error) {
+func (k *Keeper) judge(ctx context.Context, state *fsm.FSM, m *backup.Manifest, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
 	shares := make([]string, len(q.KeyShares))
 	for i := range q.KeyShares {
 		shares[i] = string(q.KeyShares[i])
@@ -219,13 +220,13 @@ func (k *Keeper) judge(ctx context.Context, state *fsm.FSM, m *backup.Manifest, 
 		return nil, kms.AsError(err)
 	}
 	defer then.Seal()
-	answer := &kms.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index, At: m.Time(), Keys: int(m.Keys), Unreadable: then.View().Unreadable()}
+	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index, At: m.Time(), Keys: int(m.Keys), Unreadable: then.View().Unreadable()}
 	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has nothing to compare with
 		defer hold.Release()
 		list := sha256.New()
 		answer.Revived, answer.Others = revived(then.View(), hold.View(), maxRevived, list)
 		if c, _, err := hold.View().SealConfig(); err == nil && c.SetID != m.SetID {
-			answer.Revived = append(answer.Revived, kms.Revived{What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares), How: "from before the last rekey open the cluster again: rekey after the restore"})
+			answer.Revived = append(answer.Revived, ceremony.Revived{What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares), How: "from before the last rekey open the cluster again: rekey after the restore"})
 			list.Write(c.SetID[:])
 		}
 		if len(answer.Revived) > 0 {

@@ -29,6 +29,7 @@ import (
 	"context"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 `
 

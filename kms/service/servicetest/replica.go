@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
@@ -168,27 +169,27 @@ func (m members) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 }
 
 // SaveSnapshot implements gate.Cluster.
-func (m members) SaveSnapshot() *kms.SnapshotAnswer {
+func (m members) SaveSnapshot() *ceremony.SnapshotAnswer {
 	m.note(func(c *Counts) { c.Acts++ })
-	return &kms.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
+	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
 }
 
 // StageSnapshot implements gate.Cluster.
-func (m members) StageSnapshot(ctx context.Context, _ *kms.StageSnapshotRequest) (uint64, error) {
+func (m members) StageSnapshot(ctx context.Context, _ *ceremony.StageSnapshotRequest) (uint64, error) {
 	return m.AllowMember(ctx, "")
 }
 
 // RestoreSnapshot implements gate.Cluster.
-func (m members) RestoreSnapshot(ctx context.Context, _ *kms.RestoreSnapshotRequest) (*kms.RestoreSnapshotAnswer, uint64, error) {
+func (m members) RestoreSnapshot(ctx context.Context, _ *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
 	index, err := m.AllowMember(ctx, "")
-	return &kms.RestoreSnapshotAnswer{}, index, err
+	return &ceremony.RestoreSnapshotAnswer{}, index, err
 }
 
 // ReleaseRestored implements gate.Cluster.
 func (m members) ReleaseRestored(ctx context.Context) (uint64, error) { return m.AllowMember(ctx, "") }
 
 // Copies implements gate.Cluster. A node of a test keeps nothing, unless it is told.
-func (m members) Copies() kms.Copies {
+func (m members) Copies() ceremony.Copies {
 	c := m.broken().Copies
 	c.Node = m.Name
 	return c

@@ -33,6 +33,7 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/identities"
 	"github.com/lockstep-kms/lockstep/kms/service"
@@ -199,7 +200,7 @@ type Faults struct {
 	Due           func(t int64) bool // instead of: log time has come
 	Audit         func(line []byte) error
 	Deaf          bool                                                      // other members' questions do not reach it
-	Copies        kms.Copies                                                // that the node says it keeps
+	Copies        ceremony.Copies                                           // that the node says it keeps
 	Unwell        bool                                                      // members say so of it
 	Alone         func() bool                                               // it reaches no other member and knows of none that is well
 	AwaitAll      func(ctx context.Context, index uint64) ([]string, error) // instead of answering that all have it

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // shownBackup says how the newest backup is.
-func shownBackup(b *kms.BackupAnswer, now time.Time) string {
+func shownBackup(b *ceremony.BackupAnswer, now time.Time) string {
 	switch {
 	case b == nil:
 		return "none by schedule"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/status"
 )
 
@@ -95,17 +96,19 @@ func TestWarnings(t *testing.T) {
 		change   func(*status.Node)
 		want     string
 	}{
-		"no answer":      {change: func(n *status.Node) { n.Health, n.Error = nil, "refused" }, want: "http://node-0 does not answer: refused"},
-		"sealed":         {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
-		"reason":         {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
-		"warned":         {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
-		"warned once":    {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) { n.Health.Warning = "the peer certificate ends" }, "node-0: the peer certificate ends"},
-		"no changes":     {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node takes changes"},
-		"no backup":      {change: func(n *status.Node) { n.Health.Backup = &kms.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
-		"backup fails":   {change: func(n *status.Node) { n.Health.Backup = &kms.BackupAnswer{OverdueSeconds: 7200, Failure: "no space"} }, want: "node-0: the last backup failed: no space"},
-		"provider":       {change: func(n *status.Node) { n.Health.AutoUnseal = kms.AutoUnsealFailing }, want: "node-0 cannot unseal by itself: its provider fails"},
-		"cycle":          {change: func(n *status.Node) { n.Health.AutoUnseal = kms.AutoUnsealCycle }, want: "node-0 is unsealed by a cluster that this one unseals"},
-		"provider's key": {change: func(n *status.Node) { n.Health.AutoUnseal = kms.AutoUnsealMissing }, want: "node-0 cannot unseal by itself: the cluster has no key of its provider"},
+		"no answer":   {change: func(n *status.Node) { n.Health, n.Error = nil, "refused" }, want: "http://node-0 does not answer: refused"},
+		"sealed":      {change: func(n *status.Node) { n.Health.Sealed = true }, want: "node-0 is sealed"},
+		"reason":      {change: func(n *status.Node) { n.Health.Reason = "clock" }, want: "node-0: clock"},
+		"warned":      {change: func(n *status.Node) { n.Health.Warning = "the api certificate ends" }, want: "node-0: the api certificate ends"},
+		"warned once": {`"peer"} 1.9e9`, `"peer"} 1.800864e9`, func(n *status.Node) { n.Health.Warning = "the peer certificate ends" }, "node-0: the peer certificate ends"},
+		"no changes":  {change: func(n *status.Node) { n.Health.CanWrite = false }, want: "no node takes changes"},
+		"no backup":   {change: func(n *status.Node) { n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200} }, want: "node-0: a backup is overdue by 2h0m0s"},
+		"backup fails": {change: func(n *status.Node) {
+			n.Health.Backup = &ceremony.BackupAnswer{OverdueSeconds: 7200, Failure: "no space"}
+		}, want: "node-0: the last backup failed: no space"},
+		"provider":       {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealFailing }, want: "node-0 cannot unseal by itself: its provider fails"},
+		"cycle":          {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealCycle }, want: "node-0 is unsealed by a cluster that this one unseals"},
+		"provider's key": {change: func(n *status.Node) { n.Health.AutoUnseal = ceremony.AutoUnsealMissing }, want: "node-0 cannot unseal by itself: the cluster has no key of its provider"},
 		"members":        {"lockstep_members 1", "lockstep_members 2", nil, "node-0 hears of 1 of 2 members only"},
 		"lease":          {"seconds 59.5", "seconds 29", nil, "node-0 stops serving cryptography in 29 s"},
 		"sink":           {`healthy{sink="file"} 1`, `healthy{sink="file"} 0`, nil, "the audit sink file takes no records"},
@@ -201,7 +204,7 @@ func TestStatusTable(t *testing.T) {
 	var b bytes.Buffer
 	reportTable(&b, judged(t, wellText, func(n *status.Node) {
 		n.Health.Level = &kms.LevelAnswer{Taken: 1, Next: 2, Due: &testNow, Reason: "time", GoingBack: "is possible"}
-		n.Health.AutoUnseal = kms.AutoUnsealReady
+		n.Health.AutoUnseal = ceremony.AutoUnsealReady
 	}))
 	for _, want := range []string{"LEVEL\t1\nNEXT LEVEL\t2\nTAKEN FROM\t2", "Z\nREASON\ttime\nGOING BACK\tis possible\n", "serves cryptography and takes changes", "LEADER\tnode-0", "6 (1 Disabled, 5 Enabled)", "AUTO-UNSEAL\tready on 1 of 1 nodes\n", "REKEY\t7 records are still to be sealed anew\n", "node-0\thttp://node-0\tunsealed\tyes\tyes\tyes\t59.5s\t0.0s\t0\tok\t12 days\tv1"} {
 		if !strings.Contains(b.String(), want) {
@@ -222,7 +225,7 @@ func TestStatusTable(t *testing.T) {
 func TestNewestBackup(t *testing.T) {
 	r := &status.Report{}
 	for _, hours := range []time.Duration{0, 3, 2, 5} {
-		b := &kms.BackupAnswer{Bytes: int64(hours) * 1e6}
+		b := &ceremony.BackupAnswer{Bytes: int64(hours) * 1e6}
 		if at := testNow.Add(-hours * time.Hour).UTC(); hours > 0 {
 			b.Made = &at
 		}

@@ -1,10 +1,12 @@
-package gate
+// Package paging cuts listings into pages, whose markers hold for one operation, account and region.
+package paging
 
 import (
 	"cmp"
 	"encoding/base64"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
 // Page is the part of a listing that a request asks for.
@@ -12,12 +14,12 @@ type Page struct {
 	After string // the place in the listing that the page before ended at; "" for the first page
 	Read  int    // entries to read for it: one more than it may have, which tells whether another page follows
 
-	request *Request
+	request *gate.Request
 }
 
-// Page reads the marker and the limit of a listing. Without a limit a page has the usual number of entries.
-func (r *Request) Page(marker string, limit, usual int) (Page, error) {
-	after, err := r.after(marker)
+// Of reads the marker and the limit of a listing. Without a limit a page has the usual number of entries.
+func Of(r *gate.Request, marker string, limit, usual int) (Page, error) {
+	after, err := after(r, marker)
 	return Page{After: after, Read: cmp.Or(limit, usual) + 1, request: r}, err
 }
 
@@ -28,7 +30,7 @@ func Cut[E any](p Page, read []E, place func(E) string) (shown []E, next string)
 		return read, ""
 	}
 	shown = read[:p.Read-1]
-	return shown, p.request.Marker(place(shown[len(shown)-1]))
+	return shown, Marker(p.request, place(shown[len(shown)-1]))
 }
 
 // Each describes the entries of a listing. Of none it returns an empty list, not nil: so clients are answered [] and not null.
@@ -44,23 +46,23 @@ func Each[E, Entry any](all []E, describe func(E) Entry) []Entry {
 // operation, account and region it was given to, in URL-safe base64.
 const markerMAC = 8
 
-func (r *Request) markerMAC(place string) []byte {
+func macOf(r *gate.Request, place string) []byte {
 	mac := r.View.IDs().Hash("marker", r.Op.Name, r.Scope.Account, r.Scope.Region, place)
 	return mac[:markerMAC]
 }
 
 // Marker returns the marker of the page that begins after a place in the listing.
-func (r *Request) Marker(place string) string {
-	return base64.RawURLEncoding.EncodeToString(append(r.markerMAC(place), place...))
+func Marker(r *gate.Request, place string) string {
+	return base64.RawURLEncoding.EncodeToString(append(macOf(r, place), place...))
 }
 
 // after reads a marker; the empty one is before everything.
-func (r *Request) after(marker string) (string, error) {
+func after(r *gate.Request, marker string) (string, error) {
 	if marker == "" {
 		return "", nil
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(marker)
-	if err != nil || len(raw) < markerMAC || string(r.markerMAC(string(raw[markerMAC:]))) != string(raw[:markerMAC]) {
+	if err != nil || len(raw) < markerMAC || string(macOf(r, string(raw[markerMAC:]))) != string(raw[:markerMAC]) {
 		return "", ErrMarker()
 	}
 	return string(raw[markerMAC:]), nil

@@ -1,4 +1,4 @@
-package kms
+package ceremony
 
 import "time"
 

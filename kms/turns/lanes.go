@@ -1,4 +1,4 @@
-package gate
+package turns
 
 import (
 	"context"
@@ -16,27 +16,28 @@ const (
 	lanesAccount = 64  // of them from one account
 )
 
-// lanes order the changes of one record once they have conflicted: the one that has waited longest is next. Without a conflict nobody
+// Lanes order the changes of one record once they have conflicted: the one that has waited longest is next. Without a conflict nobody
 // waits, and changes of different records never wait for each other.
-type lanes struct {
+type Lanes struct {
 	places Turns
 	mu     sync.Mutex
 	of     map[fsm.Ref][]chan struct{} // guarded by mu: who waits, the first has the turn; a channel is closed when its turn comes
 }
 
-func newLanes() *lanes {
-	return &lanes{places: NewTurns(lanesAll, lanesAccount), of: map[fsm.Ref][]chan struct{}{}}
+// NewLanes returns lanes in which nobody waits.
+func NewLanes() *Lanes {
+	return &Lanes{places: NewTurns(lanesAll, lanesAccount), of: map[fsm.Ref][]chan struct{}{}}
 }
 
-// busy reports whether somebody has the turn of a record.
-func (l *lanes) busy(ref fsm.Ref) bool {
+// Busy reports whether somebody has the turn of a record.
+func (l *Lanes) Busy(ref fsm.Ref) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.of[ref]) > 0
 }
 
-// enter waits for a turn to change a record; leave passes the turn on. It fails at once when too many wait, and when ctx ends.
-func (l *lanes) enter(ctx context.Context, account string, ref fsm.Ref) (leave func(), err error) {
+// Enter waits for a turn to change a record; leave passes the turn on. It fails at once when too many wait, and when ctx ends.
+func (l *Lanes) Enter(ctx context.Context, account string, ref fsm.Ref) (leave func(), err error) {
 	if !l.places.Enter(account) {
 		return nil, kms.Errorf(kms.CodeThrottled, "Too many changes wait for others of the same records; try again later.").RetryIn(time.Second)
 	}
@@ -60,7 +61,7 @@ func (l *lanes) enter(ctx context.Context, account string, ref fsm.Ref) (leave f
 }
 
 // leave takes a waiter out of the queue, and passes the turn on if it had it.
-func (l *lanes) leave(ref fsm.Ref, turn chan struct{}) {
+func (l *Lanes) leave(ref fsm.Ref, turn chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	line := l.of[ref]

@@ -1,8 +1,10 @@
-package kms
+package ceremony
 
 import (
 	"io"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // StagedBytes is how much of a backup's state each StageSnapshotRequest has, but the last one.
@@ -17,22 +19,22 @@ type (
 	// StageSnapshotRequest brings one part of a backup's state to the cluster, where nothing reads it before it is restored. Parts may come
 	// in any order, and again.
 	StageSnapshotRequest struct {
-		Stage     string          `json:"stage" is:"required,noted,StageID"` // 32 hexadecimal digits, chosen at random
-		Part      int             `json:"part,omitempty" is:"noted"`         // from 0
-		Data      []byte          `json:"data" is:"required"`
-		InitToken SensitiveString `json:"init_token,omitempty"` // of the node's configuration, while the cluster has no keys
+		Stage     string                 `json:"stage" is:"required,noted,StageID"` // 32 hexadecimal digits, chosen at random
+		Part      int                    `json:"part,omitempty" is:"noted"`         // from 0
+		Data      []byte                 `json:"data" is:"required"`
+		InitToken redact.SensitiveString `json:"init_token,omitempty"` // of the node's configuration, while the cluster has no keys
 	}
 
 	// RestoreSnapshotRequest puts a staged state in the place of the cluster's. All nodes are sealed then, and open with the backup's shares.
 	RestoreSnapshotRequest struct {
-		Stage     string            `json:"stage" is:"required,noted,StageID"`
-		Parts     int               `json:"parts" is:"noted"`                        // how many were staged
-		Proof     []byte            `json:"proof" is:"required"`                     // the backup's manifest and its MAC
-		KeyShares []SensitiveString `json:"key_shares" is:"required,KeyShares"`      // a threshold of the backup's own
-		Revive    bool              `json:"revive,omitempty" is:"noted"`             // restore even if it brings back rights that were taken away since
-		Agreed    string            `json:"agreed,omitempty" is:"noted,RevivedList"` // restore if it brings back only what an earlier answer has listed: the List of that answer
-		Drill     bool              `json:"drill,omitempty" is:"noted"`              // do everything but the restore, and forget what was staged
-		InitToken SensitiveString   `json:"init_token,omitempty"`                    // of the node's configuration, while the cluster has no keys
+		Stage     string                   `json:"stage" is:"required,noted,StageID"`
+		Parts     int                      `json:"parts" is:"noted"`                        // how many were staged
+		Proof     []byte                   `json:"proof" is:"required"`                     // the backup's manifest and its MAC
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`      // a threshold of the backup's own
+		Revive    bool                     `json:"revive,omitempty" is:"noted"`             // restore even if it brings back rights that were taken away since
+		Agreed    string                   `json:"agreed,omitempty" is:"noted,RevivedList"` // restore if it brings back only what an earlier answer has listed: the List of that answer
+		Drill     bool                     `json:"drill,omitempty" is:"noted"`              // do everything but the restore, and forget what was staged
+		InitToken redact.SensitiveString   `json:"init_token,omitempty"`                    // of the node's configuration, while the cluster has no keys
 	}
 
 	// RestoreSnapshotAnswer says what was restored, or would be. If it would bring back rights, nothing is restored until the request agrees (Agreed, Revive).

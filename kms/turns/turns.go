@@ -1,4 +1,5 @@
-package gate
+// Package turns has the queues in which requests wait. Each is bounded, and leaves every account its share.
+package turns
 
 import (
 	"context"

@@ -1,29 +1,33 @@
-package kms
+package ceremony
 
-import "time"
+import (
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms/redact"
+)
 
 // The messages of a rekey, which replaces the key shares and the keys that they open.
 type (
 	// RekeyRequest asks for a new set of key shares: Shares in all, of which Threshold unseal.
 	RekeyRequest struct {
-		Shares     int               `json:"shares" is:"required,noted"`
-		Threshold  int               `json:"threshold" is:"required,noted"`
-		SharesOnly bool              `json:"shares_only,omitempty" is:"noted"`           // keep the root key and the keyring: whoever has old shares and an old copy can still open what is written from now on
-		Recipients []string          `json:"recipients,omitempty" is:"noted,Recipients"` // public keys of age or SSH, one for each share
-		KeyShares  []SensitiveString `json:"key_shares" is:"required,KeyShares"`         // a threshold of the present set
+		Shares     int                      `json:"shares" is:"required,noted"`
+		Threshold  int                      `json:"threshold" is:"required,noted"`
+		SharesOnly bool                     `json:"shares_only,omitempty" is:"noted"`           // keep the root key and the keyring: whoever has old shares and an old copy can still open what is written from now on
+		Recipients []string                 `json:"recipients,omitempty" is:"noted,Recipients"` // public keys of age or SSH, one for each share
+		KeyShares  []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`         // a threshold of the present set
 	}
 
 	// RekeyAnswer carries the new shares, this once. If the request names recipients, each share is encrypted to its holder, as a file of age.
 	// Until the rekey is finished they unseal nothing.
 	RekeyAnswer struct {
-		RekeyID   string            `json:"rekey_id"`
-		Threshold int               `json:"threshold"`
-		Shares    []SensitiveString `json:"shares"`
+		RekeyID   string                   `json:"rekey_id"`
+		Threshold int                      `json:"threshold"`
+		Shares    []redact.SensitiveString `json:"shares"`
 	}
 
 	// KeySharesRequest carries shares of the set that is to take over.
 	KeySharesRequest struct {
-		KeyShares []SensitiveString `json:"key_shares" is:"required,KeyShares"`
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`
 	}
 
 	// RekeyStatusAnswer says which set of key shares unseals, and which one is to take over.

@@ -1,6 +1,10 @@
-package kms
+package ceremony
 
-import "time"
+import (
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms/redact"
+)
 
 // AutoUnseal says whether a node would unseal by itself after a restart.
 type AutoUnseal string
@@ -21,7 +25,7 @@ var AutoUnsealStates = []AutoUnseal{AutoUnsealWaiting, AutoUnsealReady, AutoUnse
 type (
 	// AddAutoUnsealRequest has the provider of the node that is asked keep a key that unseals the cluster.
 	AddAutoUnsealRequest struct {
-		KeyShares []SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of them, since whoever has the provider and a copy of the state can open everything from then on
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of them, since whoever has the provider and a copy of the state can open everything from then on
 	}
 
 	// RemoveAutoUnsealRequest takes a key of a provider away.
