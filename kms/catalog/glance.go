@@ -10,10 +10,9 @@ import (
 // Glance is what a search reads of a key. It costs no allocation, where the Key of an idle one costs several.
 type Glance struct {
 	KeyKind
-	Raw         [16]byte
-	Description string
-	Tags        map[string]string
-	Aliases     []string
+	Raw     [16]byte
+	Labels  string // the description, then " NAME=VALUE" for each tag: in one piece, since a search mostly waits for memory
+	Aliases []string
 
 	item keyItem
 }
@@ -35,9 +34,9 @@ func (g *Glance) AppendID(text []byte) []byte {
 
 func (g *Glance) at(item keyItem, now int64) {
 	p := item.packed
-	g.item, g.Raw, g.KeyKind, g.Description, g.Tags = item, item.raw(), p.class.KeyKind, p.description, p.tags
-	if k := p.whole.Load(); k != nil { // only these have material that expires
-		g.State, g.Description, g.Tags = k.StateAt(now), k.Description, k.Tags
+	g.item, g.Raw, g.KeyKind, g.Labels = item, item.raw(), p.class.KeyKind, p.labels
+	if k := p.whole.Load(); k != nil && p.class.origin == kms.OriginExternal { // only these have material that expires
+		g.State = k.StateAt(now)
 	}
 }
 

@@ -18,15 +18,16 @@ type packedKey struct {
 	whole   atomic.Pointer[Key] // from the first look-up on; from the start if the fields below cannot hold all of the key
 	handles *handles
 	class   *keyClass
+	labels  string // see Glance.Labels; of every key
 
-	record      fsm.ID
-	revision    uint64
-	policy      *Policy // nil: the account's default one
-	created     int64
-	material    [32]byte // id of the only one
-	description string
-	tags        map[string]string
-	rotation    *kms.Rotation
+	record    fsm.ID
+	revision  uint64
+	policy    *Policy // nil: the account's default one
+	created   int64
+	material  [32]byte // id of the only one
+	described int      // bytes of labels that are the description
+	tags      map[string]string
+	rotation  *kms.Rotation
 }
 
 // keyClass is what many keys have in common.
@@ -52,13 +53,18 @@ func (b *builder) classOf(k *kms.Key) *keyClass {
 
 // pack takes what a key's record says; the other fields are set before.
 func (p *packedKey) pack(k *kms.Key, raw [16]byte) {
+	labels := []string{k.Description}
+	for name, value := range k.Tags {
+		labels = append(labels, " ", name, "=", value)
+	}
+	p.labels, p.described = strings.Join(labels, ""), len(k.Description)
 	if !packable(k) {
 		whole := p.entry(*k, raw)
 		whole.Materials = slices.Clip(whole.Materials) // who appends gets a copy
 		p.whole.Store(whole)
 		return
 	}
-	p.created, p.description, p.tags, p.rotation = k.Created, k.Description, k.Tags, k.Rotation
+	p.created, p.tags, p.rotation = k.Created, k.Tags, k.Rotation
 	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // packable has checked it
 }
 
@@ -80,7 +86,7 @@ func packable(k *kms.Key) bool {
 
 func (p *packedKey) unpack(raw [16]byte) *Key {
 	k := p.entry(kms.Key{
-		Schema: schema, ID: kms.KeyIDFromBytes(raw), Description: p.description, Tags: p.tags, Created: p.created,
+		Schema: schema, ID: kms.KeyIDFromBytes(raw), Description: p.labels[:p.described], Tags: p.tags, Created: p.created,
 		DefaultPolicy: p.policy == nil, Rotation: p.rotation,
 	}, raw)
 	k.Materials = []kms.Material{{Version: 1, ID: hex.EncodeToString(p.material[:]), Created: p.created}}

@@ -58,7 +58,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 		if s.read > maxSearchRead {
 			return cut()
 		}
-		if (q.KeySpec == "" || string(k.Spec) == q.KeySpec) && (q.KeyState == "" || string(k.State) == q.KeyState) && s.matches(k, k.Tags) {
+		if (q.KeySpec == "" || string(k.Spec) == q.KeySpec) && (q.KeyState == "" || string(k.State) == q.KeyState) && s.matches(k, k.Labels) {
 			goOn, err := r.Another()
 			if err != nil {
 				return nil, err
@@ -86,6 +86,7 @@ type search struct {
 	words [][]byte // in lower case
 	text  []byte   // of the key that is looked at
 	read  int
+	ids   bool // a word could be part of a key id
 }
 
 func newSearch(r *gate.Request, query string) *search {
@@ -95,22 +96,22 @@ func newSearch(r *gate.Request, query string) *search {
 			word = strings.TrimPrefix(resource, "key/")
 		}
 		s.words = append(s.words, []byte(word))
+		s.ids = s.ids || strings.Trim(word, "0123456789abcdef-mrk") == ""
 	}
 	return s
 }
 
-func (s *search) matches(k *catalog.Glance, tags map[string]string) bool {
+func (s *search) matches(k *catalog.Glance, labels string) bool {
 	if len(s.words) == 0 {
 		return true
 	}
-	text := append(s.text[:0], k.Description...)
+	text := append(s.text[:0], labels...)
 	for _, name := range k.Aliases {
 		text = append(append(text, ' '), name...)
 	}
-	for name, value := range tags {
-		text = append(append(append(append(text, ' '), name...), '='), value...)
+	if s.text = lower(text); s.ids {
+		s.text = k.AppendID(append(s.text, ' '))
 	}
-	s.text = k.AppendID(append(lower(text), ' '))
 	s.read += len(s.text)
 	return !slices.ContainsFunc(s.words, func(word []byte) bool { return !bytes.Contains(s.text, word) })
 }
@@ -135,7 +136,7 @@ func (s *search) show(r *gate.Request, g *catalog.Glance) (*kms.FoundKey, error)
 		return nil, err
 	}
 	tagged, err := showsTags(r, k)
-	if err != nil || !tagged && !s.matches(g, nil) {
+	if err != nil || !tagged && !s.matches(g, k.Description) {
 		return nil, err
 	}
 	found := &kms.FoundKey{KeyID: k.ID, ARN: k.ARN, KeyState: g.State, KeySpec: k.Spec, Description: k.Description,
