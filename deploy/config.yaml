@@ -72,6 +72,12 @@ audit:
 #client_certificates: false
 #issuer_hosts: []
 
+# A replica serves everything and has no vote.
+#replica: false
+
+# The console, at /ui/ of the API's address.
+#console: true
+
 # For clients of HashiCorp Vault and OpenBao, such as ":8400".
 #vault_listen: ""
 

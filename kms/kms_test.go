@@ -88,7 +88,7 @@ func TestAliasNames(t *testing.T) {
 func TestOperationsAreDeclaredOnce(t *testing.T) {
 	names, actions := map[string]bool{}, map[string]bool{}
 	for _, o := range Operations {
-		if names[o.Name] || actions[o.Action] {
+		if names[o.Name] || actions[o.Action] && o != OpSearchKeys { // which is ListKeys with filters, under the same right
 			t.Errorf("%s or %s is declared twice", o.Name, o.Action)
 		}
 		names[o.Name], actions[o.Action] = true, true

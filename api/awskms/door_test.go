@@ -167,7 +167,7 @@ func TestEveryMemberReachesTheService(t *testing.T) {
 		v := reflect.ValueOf(c.Request).Elem()
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
-			if name == "SignatureFormat" || a.operation == kms.OpCreateKey && name == "AliasName" { // AWS has DER only, and makes aliases apart
+			if name == "SignatureFormat" || name == "Vault" || a.operation == kms.OpCreateKey && name == "AliasName" { // AWS has DER only, knows no Vault, and makes aliases apart
 				continue
 			}
 			if v.Field(i).IsZero() && name != "WithoutPlaintext" && !(name == "Recipient" && strings.HasSuffix(a.operation.Name, "WithoutPlaintext")) {

@@ -442,6 +442,8 @@ func fill(v reflect.Value) {
 			case reflect.String:
 				list.Index(0).SetString("a+/=b %&")
 				list.Index(1).SetString("c")
+			case reflect.Int:
+				list.Index(1).SetInt(7)
 			case reflect.Struct:
 				fill(list.Index(0))
 				fill(list.Index(1))
@@ -454,6 +456,8 @@ func fill(v reflect.Value) {
 			switch p := f.Interface().(type) {
 			case *int:
 				*p = 3
+			case *bool:
+				*p = false // is not nil
 			case *string:
 				*p = "" // is not nil
 			case *time.Time:

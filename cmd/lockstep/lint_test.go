@@ -37,6 +37,7 @@ func TestPolicyLintIsSilentOnExamples(t *testing.T) {
 		},
 	}
 	lint := func(where, kind, policy string) {
+		policy = strings.ReplaceAll(policy, `"$arn"`, `"arn:aws:kms:us-west-2:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab"`) // as the shell does
 		if code, stdout, stderr := lockstep(t, nil, policy, "policy", "lint", "--kind", kind); code != 0 || stdout != "" {
 			t.Errorf("%s: %d %s%s\n%s", where, code, stdout, stderr, policy)
 		}

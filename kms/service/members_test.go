@@ -64,6 +64,9 @@ func excuse(request, member string) string {
 
 // given gives members that the right requests of the walks leave out a value that the request is right with.
 var given = map[string]any{
+	"SearchKeysRequest.Query":            "orders",
+	"SearchKeysRequest.KeyState":         "Enabled",
+	"SearchKeysRequest.KeySpec":          "HMAC_256",
 	"Agreed":                             strings.Repeat("0a", 16),
 	"Limit":                              17,
 	"RekeyRequest.Recipients":            []string{"age184sr3c7x07rxhw5ju4hmhzz7s9t70zpxxn7admekhwxdvjp7w3aq9hkv09", "age1225tehrka60fa2qpn32p2gs75sjx3539nayu0949ctapahqyl4zs8v2jkp", "age1ttvja5l9pfhj6plcyyd53cz8up8vskdgj664qrmpmxm9cndusaqqjnhl5q", "age1zqg8axuclqrm54qplwlh86mlz4qy5akfqf4aua83j2hqzf9dceasktyrfy", "age14nncx4j0zs4g64tp0ntr08s4x9knx8xhaufdfxwg0du5kfm0sqrqayrv55"},
