@@ -133,8 +133,14 @@ func (b *browser) press(words string) {
 // click is press for what leads to another page.
 func (b *browser) click(words string) {
 	b.Helper()
+	b.leave(func() { b.press(words) })
+}
+
+// leave does something that leads to another page, and waits for that.
+func (b *browser) leave(by func()) {
+	b.Helper()
 	eval[bool](b, `window.left = true`)
-	b.press(words)
+	by()
 	b.until(`!window.left && document.body.dataset.page != "onward"`)
 }
 

@@ -149,7 +149,7 @@ func TestPolicyEditor(t *testing.T) {
 	b.fill("Document", allow("kms:Decrpyt"))
 	b.until(`document.querySelector("#lint .warn").innerText.includes("Decrpyt")`)
 	b.fill("May", "shop", "do", "decrypt", "with", "alias/first")
-	b.do(chromedp.KeyEvent("\r"))
+	b.leave(func() { b.do(chromedp.KeyEvent("\r")) }) // the page that is left may show the answer, too
 	b.sees("No, because")
 	b.look("editor")
 	b.fill("Document", allow("kms:Decrypt"))
