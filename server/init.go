@@ -76,7 +76,9 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 		return m, kms.Errorf(kms.CodeValidation, "%d recipients cannot hold %d shares: each holds one.", len(recipients), r.Shares)
 	}
 	if _, revision, _ := n.sealConfig(); revision == 0 {
-		n.replica.SettleLevel(ctx)
+		if err := n.replica.SettleLevel(ctx); err != nil && !n.initialized(0) {
+			return m, kmsError(err)
+		}
 	}
 	bound := n.initialized(0) // asked before the state is: the directory is bound after the state has the cluster's id
 	old, revision, err := n.sealConfig()

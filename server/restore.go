@@ -37,7 +37,7 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return n.recorded(ctx, n.called(ctx, who, eventRestore), err)
 	}
-	n.replica.SettleLevel(ctx)
+	_ = n.replica.SettleLevel(ctx) // staging is refused without the level
 	if s := n.replica.Status(); !s.Member {
 		return kms.Errorf(kms.CodeUnavailable, "A backup needs a cluster, and %s. Leave machines that are gone for good out of 'peers', on every node.", s.Reason)
 	}

@@ -178,15 +178,23 @@ func errInTheWay(next uint32, why string) *rpc.Error {
 	return rpc.Errorf(rpc.KindRefused, "level %d needs every member on release %d or later: %s; upgrade, start or remove the node", next, next, why)
 }
 
-// SettleLevel waits a moment, before a cluster gets its keys, until it has taken the newest level that all its members know: a
-// new cluster begins there.
-func (r *Replica) SettleLevel(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Propose)
-	defer cancel()
-	for {
-		v := r.fsm.View()
-		if v.Level() >= r.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 || !transport.Pause(ctx, rpc.RetryGap) {
-			return
+// SettleLevel waits, before a cluster gets its keys, until it has taken the newest level that all its members know: a new cluster begins
+// there. The members have the contact time to say what they know, from when there is a leader. Without one it fails, since a cluster that
+// forms a moment later would get its keys at the first level.
+func (r *Replica) SettleLevel(ctx context.Context) error {
+	for end, led := r.clock.Boot()+r.timing.Propose, false; ; {
+		if v := r.fsm.View(); v.Level() >= r.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
+			return nil
+		}
+		if !led && r.raft.LeaderName() != "" {
+			end, led = r.clock.Boot()+max(r.timing.Contact, r.timing.Propose), true
+		}
+		over := r.clock.Boot() > end
+		if over && led {
+			return nil // a member is away
+		}
+		if over || !transport.Pause(ctx, rpc.RetryGap) {
+			return r.noLeader()
 		}
 	}
 }

@@ -26,13 +26,22 @@ func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 		return true
 	})
 	f := c.follower()
-	f.r.SettleLevel(t.Context())
+	if err := f.r.SettleLevel(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if s := f.r.Levels(t.Context()); s.Level != level.Newest || s.Next != 0 || s.Held || s.Waiting != nil || s.Reason != "" {
 		t.Errorf("%+v", s)
 	}
 	if n := f.opened.f.View().Count(fsm.KindLevel); n != level.Newest-1 {
 		t.Errorf("%d levels were taken", n)
 	}
+}
+
+// An init that comes before the cluster has formed is refused: it would overtake the level.
+func TestLevelIsNotSettledWithoutALeader(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start("node1")
+	wantKind(t, c.nodes["node1"].r.SettleLevel(t.Context()), rpc.KindNoQuorum)
 }
 
 // between starts a cluster in use, in which one follower runs the first release.
