@@ -125,6 +125,9 @@ func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Ite
 			var end error
 			if err, end = r.OfItem(err); end != nil {
 				gate.WipeAnswer(answer)
+				for _, p := range b.all {
+					p.served = 0
+				}
 				return nil, end
 			}
 		}

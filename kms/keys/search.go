@@ -112,7 +112,7 @@ func (s *search) matches(k *catalog.Glance, labels string) bool {
 	if s.text = lower(text); s.ids {
 		s.text = k.AppendID(append(s.text, ' '))
 	}
-	s.read += len(s.text)
+	s.read += len(s.text) + 2*len(k.Raw) // a key without any text counts, too
 	return !slices.ContainsFunc(s.words, func(word []byte) bool { return !bytes.Contains(s.text, word) })
 }
 

@@ -190,7 +190,7 @@ func (r *Replica) SettleLevel(ctx context.Context) error {
 			end, led = r.clock.Boot()+max(r.timing.Contact, r.timing.Propose), true
 		}
 		over := r.clock.Boot() > end
-		if over && led {
+		if over && r.raft.LeaderName() != "" && led {
 			return nil // a member is away
 		}
 		if over || !transport.Pause(ctx, rpc.RetryGap) {
