@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -96,4 +98,16 @@ func (m *Manual) Start(env []string, program string, args ...string) *exec.Cmd {
 func (m *Manual) Await(what string, condition func() error) {
 	m.tb.Helper()
 	m.check(eventually(what, condition))
+}
+
+// Leader waits until a node of c leads, and returns which.
+func (m *Manual) Leader(c *Cluster) (leader int) {
+	m.tb.Helper()
+	m.Await("a node leads", func() error {
+		if leader = slices.Index(c.Nodes, m.Run(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`)); leader < 0 {
+			return errors.New("none does")
+		}
+		return nil
+	})
+	return leader
 }

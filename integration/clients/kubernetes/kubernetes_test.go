@@ -78,7 +78,7 @@ func TestAPIServer(t *testing.T) {
 	m.Run(m.Block("user create"))
 	config := m.Write("encryption.yaml", m.Block("EncryptionConfiguration", "/run/lockstep-kubernetes", m.Dir))
 	socket := m.Dir + "/kms.sock"
-	leader := slices.Index(c.Nodes, m.Run(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`))
+	leader := m.Leader(c)
 	leaderFirst := strings.Join(slices.Concat(c.Nodes[leader:], c.Nodes[:leader]), ",")
 
 	direct, err := kmsv2.NewGRPCService(t.Context(), "unix://"+socket, "direct", 3*time.Second)
@@ -139,9 +139,12 @@ func TestAPIServer(t *testing.T) {
 	m.Run("lockstep key enable alias/k8s")
 	m.Await("it recovers", restarted.health)
 	check(t, errors.Join(restarted.read(old, true), restarted.read(fresh, false)))
-	if trail := m.Run("lockstep audit search --event Decrypt --all -o json"); !strings.Contains(trail, "(Status)") || !strings.Contains(trail, "(Decrypt ") {
-		t.Error("the audit trail does not tell status calls from others")
-	}
+	m.Await("every node answers with its trail", func() error {
+		if trail := m.Run("lockstep audit search --event Decrypt --all -o json"); !strings.Contains(trail, "(Status)") || !strings.Contains(trail, "(Decrypt ") {
+			return errors.New("the audit trail does not tell status calls from others")
+		}
+		return nil
+	})
 
 	t.Log("the cluster is sealed, and the plugin stopped")
 	m.Run("lockstep operator seal --cluster")

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -210,7 +209,7 @@ func TestMariaDB(t *testing.T) {
 	s.must(os.CopyFS(s.path("backup"), os.DirFS(s.path("data"))))
 	s.restart(os.Kill)
 
-	leader := slices.Index(c.Nodes, s.shell(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`))
+	leader := c.Manual(t, "databases.md").Leader(c)
 	c.Kill(t, leader)
 	works("the leader is killed")
 	s.restart(os.Kill)
