@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"testing"
-	"time"
 
 	"github.com/lockstep-kms/lockstep/server/replica/propose"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
@@ -53,16 +52,6 @@ func again[T any](t *testing.T, b []byte) {
 	w, err := rpc.Decode[T](first)
 	if err != nil || !bytes.Equal(first, rpc.Encode(w)) {
 		t.Fatalf("%T: %x decodes, but not what it is encoded to: %v", v, b, err)
-	}
-}
-
-func waitFor(t *testing.T, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatal("waited in vain")
-		}
-		transport.Pause(context.Background(), time.Millisecond)
 	}
 }
 

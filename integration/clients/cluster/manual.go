@@ -100,11 +100,11 @@ func (m *Manual) Await(what string, condition func() error) {
 	m.check(eventually(what, condition))
 }
 
-// Leader waits until a node of c leads, and returns which.
-func (m *Manual) Leader(c *Cluster) (leader int) {
+// Leader waits until a node leads, and returns which.
+func (m *Manual) Leader() (leader int) {
 	m.tb.Helper()
 	m.Await("a node leads", func() error {
-		if leader = slices.Index(c.Nodes, m.Run(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`)); leader < 0 {
+		if leader = slices.Index(m.c.Nodes, m.Run(`lockstep operator members -o json | jq -r '.members[] | select(.leader).api_addr'`)); leader < 0 {
 			return errors.New("none does")
 		}
 		return nil

@@ -78,7 +78,7 @@ func TestAPIServer(t *testing.T) {
 	m.Run(m.Block("user create"))
 	config := m.Write("encryption.yaml", m.Block("EncryptionConfiguration", "/run/lockstep-kubernetes", m.Dir))
 	socket := m.Dir + "/kms.sock"
-	leader := m.Leader(c)
+	leader := m.Leader()
 	leaderFirst := strings.Join(slices.Concat(c.Nodes[leader:], c.Nodes[:leader]), ",")
 
 	direct, err := kmsv2.NewGRPCService(t.Context(), "unix://"+socket, "direct", 3*time.Second)

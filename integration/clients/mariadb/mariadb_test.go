@@ -209,7 +209,7 @@ func TestMariaDB(t *testing.T) {
 	s.must(os.CopyFS(s.path("backup"), os.DirFS(s.path("data"))))
 	s.restart(os.Kill)
 
-	leader := c.Manual(t, "databases.md").Leader(c)
+	leader := c.Manual(t, "databases.md").Leader()
 	c.Kill(t, leader)
 	works("the leader is killed")
 	s.restart(os.Kill)
