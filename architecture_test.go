@@ -28,22 +28,26 @@ var imports = map[string][]string{
 	// leaves
 	"platform":   {},
 	"secret":     {"platform"},
-	"aead":       {},
+	"beat":       {},
+	"ahead":      {},
+	"mac":        {},
+	"aead":       {"mac"},
 	"kms":        {"kms/redact", "kms/ceremony"},
 	"auth/oidc":  {"text"},
 	"auth/limit": {},
-	"auth/sigv4": {},
-	"storage":    {"platform"},
+	"auth/sigv4": {"mac"},
+	"storage":    {"beat", "platform"},
 	"metrics":    {"kms", "kms/ceremony"},
 	"trace":      {},
+	"room":       {},
 	"stream":     {},
 	"text":       {},
 	"awsenv":     {"text", "kms"},
 
-	"transport":       {"trace", "text"},
-	"fsm":             {"storage"},
+	"transport":       {"platform/socket", "beat", "trace", "text", "room"},
+	"fsm":             {"ahead", "storage"},
 	"level":           {"kms", "fsm"},
-	"seal":            {"kms", "aead", "secret"},
+	"seal":            {"mac", "kms", "aead", "secret"},
 	"seal/recipient":  {"kms"},
 	"seal/provider":   {"platform", "awsenv", "kms", "aead", "secret", "seal", "seal/tpm"},
 	"seal/tpm":        {"secret"},
@@ -58,16 +62,19 @@ var imports = map[string][]string{
 	"audit/verify":    {"audit/chain"},
 	"audit/chain":     {},
 	"audit/pack":      {},
-	"audit/index":     {"platform", "audit/chain", "audit/pack"},
+	"audit/index":     {"beat", "platform", "audit/chain", "audit/pack"},
 	"auth":            {"kms", "secret", "auth/policy", "auth/sigv4"},
 	"auth/policy":     {},
 	"auth/vocabulary": {"kms", "auth/policy"},
 	"backup":          {"fsm", "seal"},
 	"backup/place":    {"platform", "awsenv"},
 
+	"platform/socket": {},
+
+	"kms/catalog/short": {"kms"},
 	"kms/catalog/names": {"kms", "seal", "fsm"},
 
-	"kms/catalog": {"kms/catalog/names", "text", "kms", "kms/material", "seal", "fsm", "secret", "auth", "auth/policy", "auth/sigv4", "level", "kms/ceremony"},
+	"kms/catalog": {"ahead", "kms/catalog/short", "kms/catalog/names", "text", "kms", "kms/material", "seal", "fsm", "secret", "auth", "auth/policy", "auth/sigv4", "level", "kms/ceremony"},
 	"kms/gate":    {"kms", "kms/check", "kms/catalog", "kms/material", "auth", "auth/policy", "auth/oidc", "auth/limit", "audit", "audit/index", "seal", "seal/provider", "fsm", "secret", "trace", "kms/ceremony", "kms/turns"},
 	// the subjects of operations
 	"kms/keys":       {"kms", "kms/gate", "kms/check", "kms/catalog", "kms/material", "level", "auth", "auth/policy", "audit", "seal", "fsm", "secret", "kms/paging"},
@@ -78,15 +85,16 @@ var imports = map[string][]string{
 	"kms/service":    {"kms", "kms/gate", "kms/keys", "kms/crypto", "kms/secrets", "kms/identities", "kms/cluster", "secret", "audit/chain"},
 
 	"server/disk":              {"platform", "audit", "metrics", "storage"},
-	"server/replica":           {"platform", "fsm", "level", "storage", "transport", "server/replica/consensus", "server/replica/logtime", "server/replica/propose", "server/replica/roster", "server/replica/rpc"},
-	"server/replica/consensus": {"fsm", "storage", "transport", "server/replica/rpc"},
+	"server/replica":           {"beat", "platform", "fsm", "level", "storage", "transport", "server/replica/consensus", "server/replica/logtime", "server/replica/propose", "server/replica/roster", "server/replica/rpc"},
+	"server/replica/consensus": {"beat", "fsm", "storage", "transport", "server/replica/rpc"},
 	"server/replica/propose":   {"fsm", "level", "transport", "server/replica/rpc"},
 	"server/replica/roster":    {"fsm", "transport", "server/replica/rpc"},
 	"server/replica/logtime":   {},
 	"server/replica/rpc":       {"transport"},
 
 	"api/wire":     {"kms", "kms/ceremony"},
-	"api/door":     {"kms", "api/wire", "trace"},
+	"api/lean":     {},
+	"api/door":     {"api/lean", "kms", "api/wire", "trace", "room"},
 	"status":       {"kms", "api/wire", "kms/ceremony"},
 	"api/console":  {"aead", "kms", "kms/gate", "auth", "auth/policy", "auth/vocabulary", "status", "api/wire", "api/door", "api/sys"},
 	"api/rest":     {"kms", "kms/check", "kms/gate", "auth", "auth/sigv4", "api/wire", "api/door", "kms/ceremony"},
@@ -100,17 +108,17 @@ var imports = map[string][]string{
 
 	"api/client/generate": {"kms", "api/wire"},
 
-	"server/anchor":     {"audit", "audit/chain", "kms", "kms/catalog", "kms/service"},
+	"server/anchor":     {"beat", "audit", "audit/chain", "kms", "kms/catalog", "kms/service"},
 	"server/logs":       {"stream", "trace"},
 	"server/settings":   {},
-	"server/autounseal": {"storage", "kms", "seal", "seal/provider", "seal/tpm", "kms/ceremony"},
-	"server/peerunseal": {"aead", "secret", "seal", "seal/provider", "seal/tpm", "transport"},
+	"server/autounseal": {"beat", "storage", "kms", "seal", "seal/provider", "seal/tpm", "kms/ceremony"},
+	"server/peerunseal": {"beat", "aead", "secret", "seal", "seal/provider", "seal/tpm", "transport"},
 	"server/offline":    {"fsm", "storage", "server/replica/consensus"},
-	"server/snapshots":  {"platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level", "kms/ceremony"},
-	"server": {"status", "api/console", "server/anchor", "server/offline", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
+	"server/snapshots":  {"beat", "platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level", "kms/ceremony"},
+	"server": {"platform/socket", "status", "api/console", "server/anchor", "server/offline", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/vault", "api/sys", "kms/ceremony"},
 
-	"cmd/lockstep": {"status", "text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
+	"cmd/lockstep": {"platform", "status", "text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
 		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/secretcmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",
 		"cmd/lockstep/internal/statuscmd", "cmd/lockstep/internal/migratecmd", "cmd/lockstep/internal/kubecmd", "cmd/lockstep/internal/volumecmd", "kms/ceremony"},
 	"cmd/lockstep/internal/auditcmd":  {"text", "api/client", "kms", "audit/chain", "audit/verify", "cmd/lockstep/internal/cli"},
@@ -137,6 +145,15 @@ var imports = map[string][]string{
 	"integration/freeport":    {},
 	"integration/released":    {},
 
+	"integration/netns":           {},
+	"integration/simnet":          {},
+	"integration/chaos":           {"api/client", "backup", "integration/chaos/check", "kms", "kms/ceremony", "server/offline", "transport"},
+	"integration/chaos/check":     {},
+	"integration/chaos/plant":     {"integration/chaos/check"},
+	"integration/chaos/processes": {"*"},
+	"integration/chaos/simulated": {"*"},
+	"bench/chaos":                 {"*"},
+
 	// programs that users copy
 	"examples/encrypt-field": {"api/client", "kms"},
 	"examples/encrypt-file":  {"api/client", "kms"},
@@ -150,7 +167,7 @@ var imports = map[string][]string{
 	"bench/compare":  {"bench/lab"},
 	"bench/audit":    {"bench/lab"},
 	"bench/raft":     {"bench/lab"},
-	"bench/replicas": {"bench/lab"},
+	"bench/replicas": {"integration/netns", "bench/lab"},
 	"bench/reseal":   {"bench/lab"},
 	"bench/restore":  {"bench/lab"},
 	"bench/create":   {"bench/lab"},
@@ -160,7 +177,8 @@ var imports = map[string][]string{
 }
 
 // testOnly may be imported by tests and by each other, by nothing else.
-var testOnly = []string{"seal/tpm/tpmtest", "kms/service/servicetest", "auth/oidc/oidctest", "api/rest/resttest", "backup/place/s3test", "integration", "integration/cluster", "integration/freeport", "integration/released"}
+var testOnly = []string{"seal/tpm/tpmtest", "kms/service/servicetest", "auth/oidc/oidctest", "api/rest/resttest", "backup/place/s3test", "integration", "integration/cluster", "integration/freeport", "integration/released",
+	"integration/simnet", "integration/chaos", "integration/chaos/check", "integration/chaos/plant", "integration/chaos/processes", "integration/chaos/simulated", "bench/chaos"}
 
 func TestImportRules(t *testing.T) {
 	seen := map[string]bool{}

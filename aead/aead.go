@@ -27,13 +27,10 @@ package aead
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/hkdf"
 	"crypto/rand"
-	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
 	"slices"
-	"strings"
 )
 
 // Sizes in bytes.
@@ -70,11 +67,12 @@ func Seal(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, e
 	dst = dst[:start+prefixSize]
 	salt := dst[start : start+saltSize]
 	rand.Read(salt)
-	derived, err := derive(key, salt, label, info)
+	var derived derivation
+	err := derived.derive(key, salt, label, info)
 	if err != nil {
 		return nil, err
 	}
-	defer clear(derived)
+	defer clear(derived[:])
 	copy(dst[start+saltSize:], derived[KeySize:])
 	gcm, err := newGCM(derived[:KeySize])
 	if err != nil {
@@ -92,11 +90,12 @@ func Open(dst, key []byte, label string, info, aad, body []byte) ([]byte, error)
 	if len(body) < Overhead {
 		return nil, ErrOpen
 	}
-	derived, err := derive(key, body[:saltSize], label, info)
+	var derived derivation
+	err := derived.derive(key, body[:saltSize], label, info)
 	if err != nil {
 		return nil, err
 	}
-	defer clear(derived)
+	defer clear(derived[:])
 	if subtle.ConstantTimeCompare(derived[KeySize:], body[saltSize:prefixSize]) != 1 {
 		return nil, ErrOpen
 	}
@@ -109,14 +108,6 @@ func Open(dst, key []byte, label string, info, aad, body []byte) ([]byte, error)
 		return nil, ErrOpen
 	}
 	return out, nil
-}
-
-// derive returns encryption key | commitment.
-func derive(key, salt []byte, label string, info []byte) ([]byte, error) {
-	if label == "" || strings.IndexByte(label, 0) >= 0 {
-		return nil, errLabel
-	}
-	return hkdf.Key(sha256.New, key, salt, label+"\x00"+string(info), KeySize+commitmentSize)
 }
 
 // newGCM returns AES-256-GCM that draws a random iv for each Seal and puts it before the

@@ -74,9 +74,9 @@ func sealByTheBook(t *testing.T, v vector) []byte {
 	}
 	salt, iv := v.Body[:32], v.Body[64:76]
 	info := append(append([]byte(v.Label), 0), v.Info...)
-	prk := mac(salt, v.Key)
-	encryption := mac(prk, info, []byte{1})
-	commitment := mac(prk, encryption, info, []byte{2})
+	prk := hmacOf(salt, v.Key)
+	encryption := hmacOf(prk, info, []byte{1})
+	commitment := hmacOf(prk, encryption, info, []byte{2})
 	block, err := aes.NewCipher(encryption)
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +89,7 @@ func sealByTheBook(t *testing.T, v vector) []byte {
 	return gcm.Seal(body, iv, v.Plaintext, v.AAD)
 }
 
-func mac(key []byte, parts ...[]byte) []byte {
+func hmacOf(key []byte, parts ...[]byte) []byte {
 	h := hmac.New(sha256.New, key)
 	for _, p := range parts {
 		h.Write(p)

@@ -42,9 +42,9 @@ func compactByTheBook(t *testing.T, v vector, body []byte) []byte {
 	}
 	salt, iv := body[15:19], body[19:31]
 	info := slices.Concat([]byte(v.Label), []byte{0}, v.Info)
-	prk := mac(salt, v.Key)
-	encryption := mac(prk, info, []byte{1})
-	commitment := mac(prk, encryption, info, []byte{2})[:15]
+	prk := hmacOf(salt, v.Key)
+	encryption := hmacOf(prk, info, []byte{1})
+	commitment := hmacOf(prk, encryption, info, []byte{2})[:15]
 	block, err := aes.NewCipher(encryption)
 	if err != nil {
 		t.Fatal(err)

@@ -167,7 +167,9 @@ func (l *Log) commit() {
 			if g.err == nil && b.block != nil {
 				l.logger.Info("audit records are written again", "blocked_since", b.block.since)
 			}
-			l.reuse(g, b)
+			if l.reuse(g, b); len(l.work) > 0 {
+				runtime.Gosched() // likewise
+			}
 		}
 	}
 }

@@ -251,8 +251,8 @@ func TestRetentionOfCompressedFiles(t *testing.T) {
 		shipped []int // of the files, from the oldest
 		kept    int
 	}{
-		{"as many as there are", FileOptions{RetainSize: 300 << 10}, nil, 4}, // one is plain and has 200 KiB
-		{"the plain one only", FileOptions{RetainSize: 202 << 10}, nil, 1},
+		{"as many as there are", FileOptions{RetainSize: 100 << 10}, nil, 4}, // beside the plain files; each had 200 KiB
+		{"the plain one only", FileOptions{RetainSize: 1}, nil, 1},
 		{"two hours and a half", FileOptions{Retain: 150 * time.Minute}, nil, 2},
 		{"two were shipped", FileOptions{}, []int{0, 1}, 2},
 		{"a later one was shipped", FileOptions{}, []int{1}, 4}, // the trail would have a hole
@@ -269,7 +269,9 @@ func TestRetentionOfCompressedFiles(t *testing.T) {
 			for i, n := range c.shipped {
 				must(t, os.WriteFile(paths[n]+[]string{".shipped", ".gz.shipped"}[i%2], nil, 0o600))
 			}
-			s.options.Retain, s.options.RetainSize = c.options.Retain, c.options.RetainSize
+			if s.options.Retain = c.options.Retain; c.options.RetainSize > 0 {
+				s.options.RetainSize = c.options.RetainSize + int64(len(content(t, path))+len(content(t, paths[3])))
+			}
 			s.sweep(time.Now())
 			must(t, s.Trouble())
 			left, err := s.rotatedFiles()

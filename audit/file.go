@@ -28,6 +28,9 @@ type FileOptions struct {
 	files files // for tests; default osFiles
 }
 
+// lookEvery is for how long a busy sink may go on writing to a file that somebody has deleted.
+const lookEvery = time.Millisecond
+
 // file is what a FileSink needs of *os.File.
 type file interface {
 	io.Writer
@@ -54,6 +57,7 @@ type FileSink struct {
 	regular bool          // owned by Write: out is a regular file, which is
 	inode   platform.File // owned by Write
 	torn    bool          // owned by Write: out ends in a line without its newline
+	looked  time.Time     // owned by Write: when the path was last looked up
 	sweepAt time.Time     // owned by Write
 	swept   time.Time     // owned by Write: when the last sweep began
 	sweeps  sync.WaitGroup
@@ -119,7 +123,7 @@ func (s *FileSink) Announce(record announce) { s.record = record }
 
 // Write implements Sink.
 func (s *FileSink) Write(b *Batch) error {
-	err := s.write(b.Lines)
+	err := s.write(b.Lines, len(b.Ends) > 1)
 	switch {
 	case err != nil:
 		s.retainSoon(err)
@@ -130,8 +134,8 @@ func (s *FileSink) Write(b *Batch) error {
 	return err
 }
 
-func (s *FileSink) write(lines []byte) error {
-	if s.out != nil && (s.reopen.Swap(false) || s.moved()) {
+func (s *FileSink) write(lines []byte, busy bool) error {
+	if s.out != nil && (s.reopen.Swap(false) || s.moved(busy)) {
 		s.leave()
 	}
 	if s.out == nil {
@@ -156,11 +160,12 @@ func (s *FileSink) write(lines []byte) error {
 }
 
 // moved reports whether the path names something else than the open file: what would be written to
-// that, nobody would find. It costs half a microsecond, so every batch asks.
-func (s *FileSink) moved() bool {
-	if !s.regular {
+// that, nobody would find. Asking costs nearly as much as writing, so a busy sink asks only every lookEvery.
+func (s *FileSink) moved(busy bool) bool {
+	if !s.regular || busy && time.Since(s.looked) < lookEvery {
 		return false
 	}
+	s.looked = time.Now()
 	now, err := platform.Look(s.path)
 	if err != nil || !now.Same(s.inode) {
 		return true
@@ -253,7 +258,7 @@ func (osFiles) open(path string) (file, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil {
 		if err = closeToOthers(f); err == nil {
-			return f, nil
+			return osFile{f}, nil
 		}
 		f.Close()
 	}
@@ -265,8 +270,12 @@ func (osFiles) read(path string) (file, error) {
 	if err != nil {
 		return nil, err // not a typed nil
 	}
-	return f, nil
+	return osFile{f}, nil
 }
+
+type osFile struct{ *os.File }
+
+func (f osFile) Sync() error { return platform.Sync(f.File) }
 
 // closeToOthers takes from a regular file what others than its owner may do with it.
 func closeToOthers(f *os.File) error {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -271,6 +272,18 @@ func TestFileIsRotatedByOthers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBusySinkNoticesThatItsFileIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, path := openSink(t, nil, FileOptions{})
+		two := &Batch{Lines: []byte("a\nb\n"), Ends: []int{2, 4}}
+		must(t, s.Write(two), os.Remove(path))
+		time.Sleep(lookEvery)
+		if must(t, s.Write(two)); content(t, path) != "a\nb\n" {
+			t.Errorf("the path has %q", content(t, path))
+		}
+	})
 }
 
 // With nowhere to write, nothing is acknowledged; it goes on by itself.

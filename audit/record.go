@@ -492,7 +492,9 @@ func appendText(b []byte, s string, room int) []byte {
 
 // appendTime appends t as 2006-01-02T15:04:05.000Z.
 func appendTime(b []byte, t time.Time) []byte {
-	return utc(t).AppendFormat(b, "2006-01-02T15:04:05.000Z")
+	t = utc(t)
+	b, ms := t.AppendFormat(b, time.RFC3339), t.Nanosecond()/1e6 // the one layout that is not parsed each time
+	return append(b[:len(b)-len("Z")], '.', '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10), 'Z')
 }
 
 // utc returns t, or the zero time for one whose year has not the four digits that RFC 3339 has for it.
@@ -517,7 +519,10 @@ func appendUUID(b []byte, id [16]byte) []byte {
 }
 
 // Texts are pairs of names and values, without those that are empty; nil when all are.
-func Texts(namesAndValues ...string) (all []Pair) {
+func Texts(namesAndValues ...string) []Pair { return AppendTexts(nil, namesAndValues...) }
+
+// AppendTexts adds Texts.
+func AppendTexts(all []Pair, namesAndValues ...string) []Pair {
 	for i := 0; i < len(namesAndValues); i += 2 {
 		if value := namesAndValues[i+1]; value != "" {
 			all = append(all, Pair{Key: namesAndValues[i], Value: value})

@@ -164,15 +164,26 @@ func checkLine(t testing.TB, r *Record) {
 	}
 	for _, p := range r.Parameters {
 		if m, ok := got.RequestParameters[validKey(p.Key)].(map[string]any); ok {
-			for k, v := range p.Object {
-				if utf8.ValidString(k) {
-					text("object member", m[k].(string), v)
-				}
-			}
+			checkObject(t, m, p.Object)
 		}
 	}
 	if (got.RequestParameters == nil) != (r.Parameters == nil) {
 		t.Errorf("requestParameters: %v for %v", got.RequestParameters, r.Parameters)
+	}
+}
+
+// checkObject wants every member whole, unless the object is too large: then members are cut or left out.
+func checkObject(t testing.TB, got map[string]any, given map[string]string) {
+	t.Helper()
+	size := len("{")
+	for k, v := range given {
+		size += len(appendKey(appendKey(nil, k), v)) + len(":,")
+	}
+	for k, v := range given {
+		value, there := got[validKey(k)].(string)
+		if whole := string([]rune(v)); !strings.HasPrefix(whole, value) || size <= maxObject && (!there || value != whole) {
+			t.Errorf("member %q of an object of %d bytes: got %q, want %q", k, size, value, whole)
+		}
 	}
 }
 
@@ -222,6 +233,9 @@ func TestObjectsAreSorted(t *testing.T) {
 
 func FuzzAppendString(f *testing.F) {
 	f.Add("plain")
+	for _, n := range []int{1364, 1365, 2700, 3056, 9000} { // the object fits, its value is cut, its member is left out, it is itself
+		f.Add(strings.Repeat("\x00", n))
+	}
 	f.Add("\x00\x1f\x7f\"\\\n\xff\xc3\u2028\ufffd")
 	f.Fuzz(func(t *testing.T, s string) {
 		checkLine(t, &Record{UserAgent: s, RequestID: s, Parameters: []Pair{{Key: s, Object: map[string]string{s: s}}}})

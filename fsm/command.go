@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // A command is the data of one Raft log entry:
@@ -11,6 +12,7 @@ import (
 //	version 1 | kind 1 | payload
 //
 //	batch            [stamp, [txn...]]
+//	short batch      the same, but a transaction whose two lists of guards equal those of the one before leaves them out
 //	checkpoint       [stamp]
 //	drop tombstones  [stamp]
 //
@@ -31,6 +33,7 @@ const (
 	CommandBatch          CommandKind = 1 // apply transactions, each all or nothing, in order
 	CommandCheckpoint     CommandKind = 2 // note the state digest at this index
 	CommandDropTombstones CommandKind = 3 // drop tombstones older than TombstoneAge
+	CommandShortBatch     CommandKind = 4 // a batch that does not repeat guards
 )
 
 // String returns the kind's name.
@@ -38,6 +41,8 @@ func (k CommandKind) String() string {
 	switch k {
 	case CommandBatch:
 		return "batch"
+	case CommandShortBatch:
+		return "short batch"
 	case CommandCheckpoint:
 		return "checkpoint"
 	case CommandDropTombstones:
@@ -68,6 +73,24 @@ var ErrTooLarge = errors.New("fsm: the command is too large")
 // EncodeBatch returns the command that applies txns. Errors: ErrTooLarge, or what is wrong with a
 // transaction.
 func EncodeBatch(stamp int64, txns []Txn) ([]byte, error) {
+	return encodeBatch(CommandBatch, stamp, txns)
+}
+
+// EncodeShortBatch is EncodeBatch in a form that release 1 cannot read. Changes of one caller mostly have the same guards, which are
+// a quarter of a new key's bytes. The limits are those of the long form.
+func EncodeShortBatch(stamp int64, txns []Txn) ([]byte, error) {
+	return encodeBatch(CommandShortBatch, stamp, txns)
+}
+
+// before returns the transaction whose guards the one at i does not repeat, or nil.
+func (k CommandKind) before(txns []Txn, i int) *Txn {
+	if k != CommandShortBatch || i == 0 {
+		return nil
+	}
+	return &txns[i-1]
+}
+
+func encodeBatch(kind CommandKind, stamp int64, txns []Txn) ([]byte, error) {
 	if len(txns) > MaxTxns {
 		return nil, ErrTooLarge
 	}
@@ -84,12 +107,12 @@ func EncodeBatch(stamp int64, txns []Txn) ([]byte, error) {
 	if size > MaxCommand {
 		return nil, ErrTooLarge
 	}
-	b := append(make([]byte, 0, size), commandVersion, byte(CommandBatch))
+	b := append(make([]byte, 0, size), commandVersion, byte(kind))
 	b = appendArray(b, 2)
 	b = appendUint(b, uint64(stamp))
 	b = appendArray(b, len(txns))
 	for i := range txns {
-		b = txns[i].append(b)
+		b = txns[i].append(b, kind.before(txns, i))
 	}
 	return b, nil
 }
@@ -120,13 +143,14 @@ func DecodeCommand(data []byte) (Command, error) {
 	c := Command{Kind: CommandKind(data[1])}
 	r := reader{data: data[2:]}
 	switch c.Kind {
-	case CommandBatch:
+	case CommandBatch, CommandShortBatch:
 		r.tuple(2)
 		c.Stamp = int64(r.uint(maxTime))
 		c.Txns = make([]Txn, r.array(MaxTxns))
-		for i := range c.Txns {
-			if c.Txns[i].read(&r); r.err != nil {
-				break
+		for i, size := 0, BatchOverhead; i < len(c.Txns) && r.err == nil; i++ {
+			c.Txns[i].read(&r, c.Kind.before(c.Txns, i))
+			if size += c.Txns[i].size(); size > MaxCommand && c.Kind == CommandShortBatch {
+				return Command{}, ErrTooLarge
 			}
 		}
 	case CommandCheckpoint, CommandDropTombstones:
@@ -155,7 +179,7 @@ func EncodeTxn(t *Txn) ([]byte, error) {
 	if size > MaxCommand-BatchOverhead {
 		return nil, ErrTooLarge
 	}
-	return t.append(make([]byte, 0, size)), nil
+	return t.append(make([]byte, 0, size), nil), nil
 }
 
 // DecodeTxn decodes and checks what EncodeTxn returned. Bodies share data.
@@ -165,7 +189,7 @@ func DecodeTxn(data []byte) (*Txn, error) {
 	}
 	r := reader{data: data}
 	t := new(Txn)
-	t.read(&r)
+	t.read(&r, nil)
 	if err := r.end(); err != nil {
 		return nil, fmt.Errorf("fsm: malformed transaction: %w", err)
 	}
@@ -175,7 +199,7 @@ func DecodeTxn(data []byte) (*Txn, error) {
 	return t, nil
 }
 
-// size returns how many bytes append appends.
+// size returns how many bytes append appends, with all guards.
 func (t *Txn) size() int {
 	n := 1 + stringSize(len(t.ID)) + stringSize(len(t.Request)) + stringSize(len(t.Event)) + headSize(uint64(t.Based)) + 1
 	n += headSize(uint64(len(t.Guards)))
@@ -204,28 +228,29 @@ func (g *ScopeGuard) number() uint64 {
 	return g.Below
 }
 
-func (t *Txn) append(b []byte) []byte {
-	b = appendArray(b, 8)
+const txnFields, shortTxnFields = 8, 6
+
+// fields says how many of its fields t has after another transaction, which may be nil.
+func (t *Txn) fields(before *Txn) int {
+	same := func(a, b ScopeGuard) bool {
+		return a.Scope == b.Scope && a.Exact == b.Exact && a.number() == b.number()
+	}
+	if before != nil && slices.Equal(t.Guards, before.Guards) && slices.EqualFunc(t.ScopeGuards, before.ScopeGuards, same) {
+		return shortTxnFields
+	}
+	return txnFields
+}
+
+func (t *Txn) append(b []byte, before *Txn) []byte {
+	fields := t.fields(before)
+	b = appendArray(b, fields)
 	b = appendBytes(b, t.ID[:])
 	b = appendBytes(b, t.Request[:])
 	b = appendText(b, t.Event)
 	b = appendUint(b, uint64(t.Based))
 	b = appendBool(b, t.Long)
-	b = appendArray(b, len(t.Guards))
-	for i := range t.Guards {
-		g := &t.Guards[i]
-		b = appendArray(b, 3)
-		b = appendUint(b, uint64(g.Kind))
-		b = appendBytes(b, g.ID)
-		b = appendUint(b, g.Revision)
-	}
-	b = appendArray(b, len(t.ScopeGuards))
-	for i := range t.ScopeGuards {
-		g := &t.ScopeGuards[i]
-		b = appendArray(b, 3)
-		b = appendBytes(b, g.Scope[:])
-		b = appendBool(b, g.Exact)
-		b = appendUint(b, g.number())
+	if fields == txnFields {
+		b = t.appendGuards(b)
 	}
 	b = appendArray(b, len(t.Writes))
 	for i := range t.Writes {
@@ -242,6 +267,26 @@ func (t *Txn) append(b []byte) []byte {
 	return b
 }
 
+func (t *Txn) appendGuards(b []byte) []byte {
+	b = appendArray(b, len(t.Guards))
+	for i := range t.Guards {
+		g := &t.Guards[i]
+		b = appendArray(b, 3)
+		b = appendUint(b, uint64(g.Kind))
+		b = appendBytes(b, g.ID)
+		b = appendUint(b, g.Revision)
+	}
+	b = appendArray(b, len(t.ScopeGuards))
+	for i := range t.ScopeGuards {
+		g := &t.ScopeGuards[i]
+		b = appendArray(b, 3)
+		b = appendBytes(b, g.Scope[:])
+		b = appendBool(b, g.Exact)
+		b = appendUint(b, g.number())
+	}
+	return b
+}
+
 func appendScopes(b []byte, scopes []ScopeID) []byte {
 	b = appendArray(b, len(scopes))
 	for i := range scopes {
@@ -250,15 +295,22 @@ func appendScopes(b []byte, scopes []ScopeID) []byte {
 	return b
 }
 
-func (t *Txn) read(r *reader) {
-	r.tuple(8)
+func (t *Txn) read(r *reader, before *Txn) {
+	fields := r.array(txnFields)
 	r.fixed(t.ID[:])
 	r.fixed(t.Request[:])
 	t.Event = string(r.string(majorText, 1, MaxEvent))
 	t.Based = int64(r.uint(maxTime))
 	t.Long = r.bool()
-	t.Guards = readList(r, MaxGuards, (*Guard).read)
-	t.ScopeGuards = readList(r, MaxScopeGuards, (*ScopeGuard).read)
+	if fields == shortTxnFields && before != nil {
+		t.Guards, t.ScopeGuards = before.Guards, before.ScopeGuards
+	} else if fields == txnFields {
+		t.Guards = readList(r, MaxGuards, (*Guard).read)
+		t.ScopeGuards = readList(r, MaxScopeGuards, (*ScopeGuard).read)
+	}
+	if fields != t.fields(before) {
+		r.fail(errShape)
+	}
 	t.Writes = readList(r, MaxWrites, (*Write).read)
 }
 

@@ -213,7 +213,7 @@ func TestTransactionsThatNoStateCouldApply(t *testing.T) {
 		if x.Based < 0 || x.size() > MaxCommand {
 			continue
 		}
-		raw := x.append(nil) // what a node without the check would send
+		raw := x.append(nil, nil) // what a node without the check would send
 		if _, err := DecodeTxn(raw); err == nil {
 			t.Errorf("%s: decoded", name)
 		}
@@ -279,7 +279,7 @@ func TestHugeCountsAllocateNothing(t *testing.T) {
 }
 
 func FuzzCommand(f *testing.F) {
-	for _, name := range []string{"batch.hex", "checkpoint.hex", "drop.hex"} {
+	for _, name := range []string{"batch.hex", "short-batch.hex", "checkpoint.hex", "drop.hex"} {
 		f.Add(golden(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -291,6 +291,10 @@ func FuzzCommand(f *testing.F) {
 		switch c.Kind {
 		case CommandBatch:
 			if again, err = EncodeBatch(c.Stamp, c.Txns); err != nil {
+				t.Fatal(err)
+			}
+		case CommandShortBatch:
+			if again, err = EncodeShortBatch(c.Stamp, c.Txns); err != nil {
 				t.Fatal(err)
 			}
 		case CommandCheckpoint:

@@ -20,6 +20,7 @@ var imported = []string{
 	"bytes", "cmp", "container/heap", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors",
 	"fmt", "io", "log/slog", "math", "math/bits", "slices", "strconv", "strings", "sync", "sync/atomic",
 	"github.com/hashicorp/raft", "github.com/tidwall/btree", "github.com/lockstep-kms/lockstep/storage",
+	"github.com/lockstep-kms/lockstep/ahead", // it uses goroutines, but yields in order
 }
 
 // waiting is the files of which nothing is called by apply but to wake who waits: only they may
@@ -27,7 +28,7 @@ var imported = []string{
 var waiting = []string{"feed.go", "wait.go"}
 
 // storageTree is all of storage that the state machine may use: other files there do know the machine.
-var storageTree = []string{"Tree", "NewTree", "NewTreeFunc", "Get", "Set", "Load", "Delete", "Len", "Min", "Ascend", "All", "Snapshot"}
+var storageTree = []string{"Tree", "NewTree", "NewTreeFunc", "NewTreeOfStrings", "Get", "Set", "Load", "Delete", "Len", "Min", "Ascend", "All", "Snapshot"}
 
 // lint returns what in the file could make two nodes differ.
 func lint(fset *token.FileSet, file *ast.File, info *types.Info) (found []string) {

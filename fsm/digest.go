@@ -85,17 +85,20 @@ func (t *tables) appendFloors(b []byte) []byte {
 	return b
 }
 
-func (s *state) hashRecord(kind Kind, id ID, e *entry) [32]byte {
+// hasher hashes elements.
+type hasher struct{ scratch []byte }
+
+func (s *hasher) hashRecord(kind Kind, id ID, e *entry) [32]byte {
 	s.scratch = e.append(append(s.scratch[:0], labelRecord...), kind, id)
 	return sha256.Sum256(s.scratch)
 }
 
-func (s *state) hashScope(id ScopeID, sc scope) [32]byte {
+func (s *hasher) hashScope(id ScopeID, sc scope) [32]byte {
 	s.scratch = sc.append(append(s.scratch[:0], labelScope...), id)
 	return sha256.Sum256(s.scratch)
 }
 
-func (s *state) hashMemo(m *memo) [32]byte {
+func (s *hasher) hashMemo(m *memo) [32]byte {
 	s.scratch = m.append(append(s.scratch[:0], labelMemo...))
 	return sha256.Sum256(s.scratch)
 }

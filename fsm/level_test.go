@@ -46,7 +46,7 @@ func TestUnknownLevelStops(t *testing.T) {
 			t.Errorf("level %x may be taken", id)
 		}
 		b := appendArray(append([]byte{commandVersion}, byte(CommandBatch)), 2)
-		b = x.append(appendArray(appendUint(b, start), 1))
+		b = x.append(appendArray(appendUint(b, start), 1), nil)
 		n := newNode(t)
 		if _, stopped := n.Apply(n.entry(b)).(error); !stopped || n.fatal == nil || n.View().Index() != 0 {
 			t.Errorf("level %x: fatal %v at index %d", id, n.fatal, n.View().Index())

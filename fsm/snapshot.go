@@ -2,14 +2,18 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/ahead"
 )
 
 // A snapshot is
@@ -96,7 +100,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	if _, err := w.Write(head); err != nil {
 		return err
 	}
-	sw := sectionWriter{w: w, buf: make([]byte, sectionHead, sectionTarget+4096)}
+	sw := sectionWriter{w: w, buf: make([]byte, sectionHead, 16<<10)}
 	sw.buf = t.appendMeta(sw.buf)
 	sw.flush(sectionMeta)
 	for kind, table := range t.records {
@@ -164,6 +168,7 @@ type restorer struct {
 	recordCount, scopeCount, memoCount uint64 // as the meta section says
 	digest                             [32]byte
 
+	lastType byte // of a section
 	lastKind Kind
 	lastID   ID
 	lastOf   [2]int64 // stamp of the last memo by class
@@ -190,13 +195,7 @@ func SnapshotTime(r io.Reader) (int64, error) {
 		return 0, err
 	}
 	rs := &restorer{state: newState(0)}
-	kind, payload, err := (&sectionReader{r: r}).next()
-	if err == nil && kind != sectionMeta {
-		err = errors.New("it is not where it belongs")
-	}
-	if err == nil {
-		err = rs.section(kind, payload)
-	}
+	err := rs.take(new(section).read(r, 0).decode())
 	if err != nil {
 		return 0, fmt.Errorf("%w: section 0: %w", ErrSnapshot, err)
 	}
@@ -208,20 +207,19 @@ func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*stat
 		return nil, err
 	}
 	rs := &restorer{state: newState(limit), keep: keep, members: map[ScopeID]uint64{}}
-	sr := sectionReader{r: r}
-	for last := byte(0); last != sectionEnd; {
-		kind, payload, err := sr.next()
-		if err == nil && (kind < last || kind == last && kind == sectionMeta || last == 0 && kind != sectionMeta) {
-			err = errors.New("it is not where it belongs")
+	spare := new(section)
+	sections := func(yield func(*section) bool) {
+		for number, more := uint32(0), true; more; number++ {
+			s := spare.read(r, number)
+			spare, more = new(section), s.err == nil && s.kind() != sectionEnd
+			more = yield(s) && more
 		}
-		if err == nil {
-			err = rs.section(kind, payload)
+	}
+	for s := range ahead.Map(sections, (*section).decode) {
+		if err := rs.take(s); err != nil {
+			return nil, fmt.Errorf("%w: section %d: %w", ErrSnapshot, s.number, err)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("%w: section %d: %w", ErrSnapshot, sr.number, err)
-		}
-		last = kind
-		sr.number++
+		spare = s
 	}
 	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || err != io.EOF {
 		return nil, fmt.Errorf("%w: it does not end where it should", ErrSnapshot)
@@ -232,61 +230,38 @@ func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*stat
 	return rs.state, nil
 }
 
-// sectionReader reads sections and checks their hashes. The payload is good until the next call.
-type sectionReader struct {
-	r      io.Reader
-	buf    []byte
-	number uint32
-}
-
-func (s *sectionReader) next() (kind byte, payload []byte, err error) {
-	var head [sectionHead]byte
-	if _, err := io.ReadFull(s.r, head[:]); err != nil {
-		return 0, nil, err
+// take adds a decoded section to the state.
+func (rs *restorer) take(s *section) error {
+	if s.err != nil {
+		return s.err
 	}
-	length := binary.BigEndian.Uint32(head[5:])
-	if binary.BigEndian.Uint32(head[1:]) != s.number || length == 0 || length > sectionMax {
-		return 0, nil, errors.New("its head is damaged")
+	if s.kind() < rs.lastType || (s.kind() == sectionMeta) != (rs.lastType == 0) {
+		return errors.New("it is not where it belongs")
 	}
-	need := sectionHead + int(length) + sha256.Size
-	if cap(s.buf) < need {
-		s.buf = make([]byte, need)
-	}
-	s.buf = s.buf[:need]
-	copy(s.buf, head[:])
-	if _, err := io.ReadFull(s.r, s.buf[sectionHead:]); err != nil {
-		return 0, nil, err
-	}
-	body := s.buf[:need-sha256.Size]
-	if sha256.Sum256(body) != [32]byte(s.buf[len(body):]) {
-		return 0, nil, errors.New("its hash does not match")
-	}
-	return head[0], body[sectionHead:], nil
-}
-
-func (rs *restorer) section(kind byte, payload []byte) error {
-	r := &reader{data: payload}
-	var read func(*reader) error
-	switch kind {
+	rs.lastType = s.kind()
+	switch r := s.payload(); s.kind() {
 	case sectionMeta:
-		read = rs.meta
+		return rs.meta(r)
 	case sectionRecords:
-		read = rs.record
+		return each(s.records, rs.record)
 	case sectionScopes:
-		read = rs.scope
+		return r.all(rs.scope)
 	case sectionMemory:
-		read = rs.memo
+		return each(s.memos, rs.memo)
 	case sectionEnd:
-		read = func(r *reader) error { r.fixed(rs.digest[:]); return r.end() }
-	default:
-		return fmt.Errorf("section type %d is not known", kind)
+		r.fixed(rs.digest[:])
+		return r.end()
 	}
-	for len(r.data) > 0 {
-		if err := read(r); err != nil {
+	return fmt.Errorf("section type %d is not known", s.kind())
+}
+
+func each[T any](items []T, take func(*T) error) error {
+	for i := range items {
+		if err := take(&items[i]); err != nil {
 			return err
 		}
 	}
-	return r.err
+	return nil
 }
 
 func (rs *restorer) meta(r *reader) error {
@@ -307,35 +282,19 @@ func (rs *restorer) meta(r *reader) error {
 	return r.end()
 }
 
-func (rs *restorer) record(r *reader) error {
-	r.tuple(8)
-	kind := Kind(r.uint(math.MaxUint8))
-	id := ID(r.bytes(1, MaxID))
-	revision := r.uint(maxRevision)
-	term := uint32(r.uint(math.MaxUint32))
-	deleted := r.bool()
-	stamp := int64(r.uint(uint64(rs.logTime)))
-	body := r.bytes(1, MaxBody)
-	scopes := readList(r, MaxScopes, (*ScopeID).read)
-	if r.err != nil {
-		return r.err
+func (rs *restorer) record(r *readRecord) error {
+	if r.stamp > rs.logTime {
+		return errBounds
 	}
-	if err := checkRecord(kind, id, revision, term, body, scopes); err != nil {
-		return err
-	}
-	if kind < rs.lastKind || kind == rs.lastKind && id <= rs.lastID {
+	if r.kind < rs.lastKind || r.kind == rs.lastKind && r.id <= rs.lastID {
 		return errors.New("records are out of order")
 	}
-	if deleted && len(scopes) > 0 {
-		return errors.New("a tombstone is in a scope")
-	}
-	rs.lastKind, rs.lastID = kind, id
-	e := newEntry(revision, term, deleted, stamp, body, scopes)
-	rs.records[kind].Load(id, rs.keep(kind, e))
-	rs.note(kind, id, e)
+	rs.lastKind, rs.lastID = r.kind, r.id
+	rs.records[r.kind].Load(r.id, rs.keep(r.kind, r.entry))
+	rs.noteHashed(r.kind, r.id, r.entry, r.hash)
 	rs.recordCount--
-	for _, s := range scopes {
-		rs.members[s]++
+	for i := range r.scopes() {
+		rs.members[r.scope(i)]++
 	}
 	return nil
 }
@@ -357,42 +316,47 @@ func (rs *restorer) scope(r *reader) error {
 	return nil
 }
 
-func (rs *restorer) memo(r *reader) error {
-	r.tuple(6)
-	m := new(memo)
-	r.fixed(m.id[:])
-	r.fixed(m.request[:])
-	m.index = r.uint(rs.index)
-	m.stamp = int64(r.uint(uint64(rs.logTime)))
-	m.long = r.bool()
-	m.refs = readList(r, MaxWrites, (*Ref).read)
-	if r.err != nil {
-		return r.err
+func (rs *restorer) memo(m *readMemo) error {
+	if m.index > rs.index || m.stamp > rs.logTime {
+		return errBounds
 	}
-	if _, twice := rs.memos.Get(m.id); twice || m.id == (TxnID{}) || m.stamp < rs.lastOf[class(m.long)] {
+	if m.id == (TxnID{}) || m.stamp < rs.lastOf[class(m.long)] {
 		return errors.New("remembered transactions are out of order")
 	}
-	for i := range m.refs {
-		if err := checkRef(m.refs[i].Kind, m.refs[i].ID); err != nil {
-			return err
-		}
-	}
 	rs.lastOf[class(m.long)] = m.stamp
-	rs.remember(m)
+	rs.enqueue(m.memo, m.hash)
 	rs.memoCount--
 	return nil
 }
 
-func (r *Ref) read(d *reader) {
-	d.tuple(2)
-	r.Kind = Kind(d.uint(math.MaxUint8))
-	r.ID = ID(d.bytes(1, MaxID))
+// indexMemos puts the queued memos into their tree, and reports whether their ids all differ. Sorting them first takes less time than finding
+// each one's place.
+func (rs *restorer) indexMemos() bool {
+	type ranked struct {
+		head uint64 // of the id
+		*memo
+	}
+	all := make([]ranked, 0, rs.queues[0].n+rs.queues[1].n)
+	for _, q := range rs.queues {
+		q.all(func(m *memo) bool {
+			all = append(all, ranked{binary.BigEndian.Uint64(m.id[:]), m})
+			return true
+		})
+	}
+	slices.SortFunc(all, func(a, b ranked) int { return cmp.Compare(a.head, b.head) })
+	for _, m := range all {
+		rs.memos.Load(m.id, m.memo)
+	}
+	return rs.memos.Len() == len(all)
 }
 
 // finish compares what was counted and computed with what the snapshot says of itself.
 func (rs *restorer) finish() error {
 	if rs.recordCount != 0 || rs.scopeCount != 0 || rs.memoCount != 0 || len(rs.members) != 0 {
 		return errors.New("tables are not as long as it says")
+	}
+	if !rs.indexMemos() {
+		return errors.New("a transaction is remembered twice")
 	}
 	if rs.state.digest() != rs.digest {
 		return errors.New("the state digest does not match")

@@ -146,30 +146,26 @@ func TestDamagedSnapshotChangesNothing(t *testing.T) {
 	audit(t, victim.View())
 }
 
-// section is a section taken out of a snapshot.
-type section struct {
+// loose is a section taken out of a snapshot.
+type loose struct {
 	kind    byte
 	payload []byte
 }
 
-func sections(t testing.TB, data []byte) (list []section) {
+func sections(t testing.TB, data []byte) (list []loose) {
 	t.Helper()
-	r := sectionReader{r: bytes.NewReader(data[len(snapshotMagic)+2:])}
-	for {
-		kind, payload, err := r.next()
-		if err == io.EOF {
-			return list
+	for r := bytes.NewReader(data[len(snapshotMagic)+2:]); r.Len() > 0; {
+		s := new(section).read(r, uint32(len(list))).decode()
+		if s.err != nil {
+			t.Fatal(s.err)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		list = append(list, section{kind, bytes.Clone(payload)})
-		r.number++
+		list = append(list, loose{s.kind(), s.payload().data})
 	}
+	return list
 }
 
 // assemble writes sections with fresh numbers and hashes, as someone would who mends them.
-func assemble(list []section) []byte {
+func assemble(list []loose) []byte {
 	var out bytes.Buffer
 	out.Write(binary.BigEndian.AppendUint16([]byte(snapshotMagic), snapshotVersion))
 	w := sectionWriter{w: &out, buf: make([]byte, sectionHead)}
@@ -188,22 +184,22 @@ func TestForgedSnapshot(t *testing.T) {
 	if data := assemble(good); !bytes.Equal(data, persist(t, n.FSM)) || len(good) != 5 {
 		t.Fatalf("%d sections", len(good))
 	}
-	payload := func(i int, change func([]byte) []byte) func([]section) []section {
-		return func(list []section) []section {
+	payload := func(i int, change func([]byte) []byte) func([]loose) []loose {
+		return func(list []loose) []loose {
 			list[i].payload = change(bytes.Clone(list[i].payload))
 			return list
 		}
 	}
-	for name, forge := range map[string]func([]section) []section{
-		"no meta":        func(l []section) []section { return l[1:] },
-		"two metas":      func(l []section) []section { return append(l[:1:1], l...) },
-		"no records":     func(l []section) []section { return append(l[:1:1], l[2:]...) },
-		"records twice":  func(l []section) []section { return append(l[:2:2], l[1:]...) },
-		"no scopes":      func(l []section) []section { return append(l[:2:2], l[3:]...) },
-		"no memory":      func(l []section) []section { return append(l[:3:3], l[4:]...) },
-		"swapped":        func(l []section) []section { l[1], l[2] = l[2], l[1]; return l },
-		"unknown":        func(l []section) []section { l[4].kind = 9; return l },
-		"two ends":       func(l []section) []section { return append(l, l[4]) },
+	for name, forge := range map[string]func([]loose) []loose{
+		"no meta":        func(l []loose) []loose { return l[1:] },
+		"two metas":      func(l []loose) []loose { return append(l[:1:1], l...) },
+		"no records":     func(l []loose) []loose { return append(l[:1:1], l[2:]...) },
+		"records twice":  func(l []loose) []loose { return append(l[:2:2], l[1:]...) },
+		"no scopes":      func(l []loose) []loose { return append(l[:2:2], l[3:]...) },
+		"no memory":      func(l []loose) []loose { return append(l[:3:3], l[4:]...) },
+		"swapped":        func(l []loose) []loose { l[1], l[2] = l[2], l[1]; return l },
+		"unknown":        func(l []loose) []loose { l[4].kind = 9; return l },
+		"two ends":       func(l []loose) []loose { return append(l, l[4]) },
 		"another body":   payload(1, func(p []byte) []byte { return bytes.Replace(p, []byte("sealed a"), []byte("sealed A"), 1) }),
 		"another digest": payload(4, func(p []byte) []byte { p[5] ^= 1; return p }),
 		"half a record":  payload(1, func(p []byte) []byte { return p[:len(p)-1] }),
@@ -236,6 +232,10 @@ func TestSnapshotOfAWrongState(t *testing.T) {
 		"memory out of order": func(s *state) {
 			s.remember(&memo{id: txnID(90), index: 1, stamp: start, long: false})
 		},
+		"transaction twice": func(s *state) {
+			s.remember(&memo{id: txnID(90), index: 1, stamp: s.logTime})
+			s.remember(&memo{id: txnID(90), index: 2, stamp: s.logTime})
+		},
 		"transaction of no id": func(s *state) { s.remember(&memo{index: 1, stamp: s.logTime}) },
 	} {
 		n := newNode(t)
@@ -257,9 +257,7 @@ func TestSnapshotOutOfOrder(t *testing.T) {
 	populate(n)
 	list := sections(t, persist(t, n.FSM))
 	r := reader{data: list[1].payload}
-	one := restorer{state: newState(0), keep: whole, members: map[ScopeID]uint64{}}
-	one.logTime = maxTime
-	if err := one.record(&r); err != nil {
+	if err := new(section).record(&r); err != nil {
 		t.Fatal(err)
 	}
 	first := list[1].payload[:len(list[1].payload)-len(r.data)]
@@ -341,14 +339,14 @@ func restoreAny(t *testing.T, data []byte) {
 
 // mend makes number, length and hash of every section right, as far as there are bytes.
 func mend(data []byte) []byte {
-	var list []section
+	var list []loose
 	rest := data[len(snapshotMagic)+2:]
 	for len(rest) > sectionHead+sha256.Size {
 		length := min(int(binary.BigEndian.Uint32(rest[5:])), len(rest)-sectionHead-sha256.Size)
 		if length <= 0 {
 			break
 		}
-		list = append(list, section{rest[0], rest[sectionHead : sectionHead+length]})
+		list = append(list, loose{rest[0], rest[sectionHead : sectionHead+length]})
 		rest = rest[sectionHead+length+sha256.Size:]
 	}
 	return assemble(list)

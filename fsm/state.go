@@ -261,16 +261,16 @@ func (q queue) all(visit func(*memo) bool) {
 // that applies.
 type state struct {
 	tables
-	limit    int    // of the retry memory
-	scratch  []byte // for hashing
-	replaced bool   // a switch put another state here, of which subscribers have not been told
+	hasher
+	limit    int  // of the retry memory
+	replaced bool // a switch put another state here, of which subscribers have not been told
 }
 
 func newState(limit int) *state {
 	s := &state{limit: limit}
 	s.epoch = FirstEpoch
 	for kind := range s.records {
-		s.records[kind] = storage.NewTree[ID, *entry]()
+		s.records[kind] = storage.NewTreeOfStrings[ID, *entry]()
 	}
 	s.scopes = storage.NewTreeFunc[ScopeID, scope](func(a, b ScopeID) bool { return less16(a, b) })
 	s.memos = storage.NewTreeFunc[TxnID, *memo](func(a, b TxnID) bool { return less16(a, b) })
@@ -296,7 +296,11 @@ func (t *tables) snapshot() *View {
 
 // note adds a record that is in its table to everything derived from records but the scopes.
 func (s *state) note(kind Kind, id ID, e *entry) {
-	s.sum.add(s.hashRecord(kind, id, e))
+	s.noteHashed(kind, id, e, s.hashRecord(kind, id, e))
+}
+
+func (s *state) noteHashed(kind Kind, id ID, e *entry, hash [32]byte) {
+	s.sum.add(hash)
 	if e.deleted() {
 		s.tombstones.Set(tombstone{e.stamp, kind, id}, struct{}{})
 	}
@@ -336,8 +340,13 @@ func (s *state) putScope(id ScopeID, sc scope) {
 // remember puts a memo into the retry memory. Its stamp is not below the last one's of its class.
 func (s *state) remember(m *memo) {
 	s.memos.Set(m.id, m)
+	s.enqueue(m, s.hashMemo(m))
+}
+
+// enqueue is remember, but for the tree.
+func (s *state) enqueue(m *memo, hash [32]byte) {
 	s.queues[class(m.long)].push(m)
-	s.sum.add(s.hashMemo(m))
+	s.sum.add(hash)
 }
 
 func class(long bool) int {

@@ -80,8 +80,8 @@ func (v *View) Floor(kind Kind) uint64 {
 	return v.t.floors[kind]
 }
 
-// NextRevision is one that a write of the record may have: above its own, above the kind's floor, and above the view's index, so
-// that whoever wrote the record since is noticed.
+// NextRevision is one that a write of the record may have: above its own, above the kind's floor, and above the view's index. It is no
+// substitute for a Guard: a node that is behind may write the record meanwhile, with a lower revision.
 func (v *View) NextRevision(kind Kind, id ID) uint64 {
 	old, _ := v.Revision(kind, id)
 	return max(old, v.Index(), v.Floor(kind)) + 1

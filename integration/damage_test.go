@@ -82,7 +82,7 @@ func storedCRC(l *raft.Log) uint32 {
 // later changes a batch that made a key: its time is a millisecond later, and nothing else.
 func later(data []byte) ([]byte, bool) {
 	c, err := fsm.DecodeCommand(data)
-	if err != nil || c.Kind != fsm.CommandBatch || !slices.ContainsFunc(c.Txns, func(t fsm.Txn) bool { return t.Event == "key.created" }) {
+	if err != nil || !slices.ContainsFunc(c.Txns, func(t fsm.Txn) bool { return t.Event == "key.created" }) {
 		return nil, false
 	}
 	data, err = fsm.EncodeBatch(c.Stamp+1, c.Txns)
@@ -125,6 +125,9 @@ func TestDivergentFollowerIsQuarantined(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{Config: quick})
 	key := createKey(t, c.Client(), "before")
 	n := c.Followers()[0]
+	if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil { // it has the key's entry
+		t.Fatal(err)
+	}
 	n.Stop()
 	forge(t, n, 1<<62, later)
 	if r, err := offline.Fsck(n.DataDir()); err != nil || len(r.Problems) != 0 {

@@ -265,16 +265,15 @@ func TestAuditRefusal(t *testing.T) {
 	if err != nil || h.CanServeCrypto || h.Reason != string(kms.CodeAuditBlocked) {
 		t.Errorf("its health: %+v, %v", h, err)
 	}
-	before := h.AppliedIndex
 	if _, err := n.Client().CreateKey(ctx, &kms.CreateKeyRequest{}); kms.CodeOf(err) != kms.CodeAuditBlocked {
 		t.Errorf("a create that cannot be audited: %v", err)
-	}
-	if h, err = n.Client().Health(ctx); err != nil || h.AppliedIndex != before {
-		t.Errorf("a create that was refused moved the log: %+v, %v", h, err)
 	}
 	must(os.Remove(n.Config.Audit.File))
 	must(os.WriteFile(n.Config.Audit.File, nil, 0o600))
 	c.Eventually(20*time.Second, "recovery", func(ctx context.Context) error {
 		return roundTrip(ctx, key, n.Client(), n.Client())
 	})
+	if all, err := n.Client().ListKeys(ctx, &kms.ListRequest{}); err != nil || len(all.Keys) != 1 {
+		t.Errorf("after a create that was refused: %+v, %v", all, err)
+	}
 }

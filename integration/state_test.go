@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
@@ -76,21 +77,34 @@ func (s *stored) digest(at uint64) (d [32]byte, err error) {
 	return f.View().Digest(), errors.Join(err, f.Err())
 }
 
+// disputed reports whether the logs that still have an index differ there.
+func disputed(all []*stored, index uint64) bool {
+	commands := map[string]bool{}
+	for _, s := range all {
+		if i := slices.IndexFunc(s.commands, func(l *raft.Log) bool { return l.Index == index }); i >= 0 {
+			commands[string(s.commands[i].Data)] = true
+		} else if index >= s.first {
+			commands[""] = true // an entry of Raft's own
+		}
+	}
+	return len(commands) > 1
+}
+
 // sameState stops the nodes, to which nobody writes any more, and fails the test unless their data directories hold one state.
 func sameState(t testing.TB, c *cluster.Cluster) {
 	t.Helper()
+	var applied uint64
 	c.Eventually(30*time.Second, "one applied index", func(ctx context.Context) error {
-		var first uint64
 		for i, n := range c.Nodes {
 			h, err := n.Client().Health(ctx)
 			if err != nil {
 				return err
 			}
 			if i == 0 {
-				first = h.AppliedIndex
+				applied = h.AppliedIndex
 			}
-			if h.AppliedIndex != first {
-				return notYet("%s is at %d, another at %d", n.Name, h.AppliedIndex, first)
+			if h.AppliedIndex != applied {
+				return notYet("%s is at %d, another at %d", n.Name, h.AppliedIndex, applied)
 			}
 		}
 		return nil
@@ -101,6 +115,13 @@ func sameState(t testing.TB, c *cluster.Cluster) {
 	for _, n := range c.Nodes {
 		s := readState(t, n.DataDir())
 		all, at = append(all, s), min(at, s.last)
+	}
+	// Nodes that stop together anchor their audit trails and hand leadership on, so their logs may end with entries that were never committed.
+	for index := applied + 1; index <= at; index++ {
+		if disputed(all, index) {
+			t.Logf("all have applied %d, and the logs differ at %d", applied, index)
+			at = index - 1
+		}
 	}
 	var first [32]byte
 	for i, s := range all {

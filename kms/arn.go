@@ -70,7 +70,7 @@ func KeyIDBytes(id string) (raw [16]byte, err error) {
 			ok = digits[at] == '-'
 			at++
 		}
-		hi, lo := lowerHex(digits[at]), lowerHex(digits[at+1])
+		hi, lo := lowerHex[digits[at]], lowerHex[digits[at+1]]
 		raw[i] = hi<<4 | lo
 		ok = ok && hi < 16 && lo < 16
 		at += 2
@@ -89,16 +89,13 @@ const (
 // IsMultiRegionID reports whether a key id is that of a multi-Region key.
 func IsMultiRegionID(id string) bool { return strings.HasPrefix(id, multiRegionPrefix) }
 
-// lowerHex returns the value of a lower-case hex digit, or 16.
-func lowerHex(c byte) byte {
-	switch {
-	case c >= '0' && c <= '9':
-		return c - '0'
-	case c >= 'a' && c <= 'f':
-		return c - 'a' + 10
+// lowerHex has the values of lower-case hex digits, and 255 for other bytes. A processor cannot predict comparisons on random ids.
+var lowerHex = func() (values [256]byte) {
+	for c := range values {
+		values[c] = byte(strings.IndexByte("0123456789abcdef", byte(c)))
 	}
-	return 16
-}
+	return values
+}()
 
 // KeyIDFromBytes formats 16 bytes as the id of a key that is in one region.
 func KeyIDFromBytes(b [16]byte) string { return UUID(b) }

@@ -19,6 +19,8 @@ var Table = []*Feature{
 	UseCounts,
 	Secrets,
 	MovedKeys,
+	ShortKeys,
+	ShortBatches,
 }
 
 // Level 2.
@@ -53,6 +55,12 @@ var (
 
 	// MovedKeys remember how Vault used their material.
 	MovedKeys = &Feature{Name: "Keys moved from Vault", Level: 2, Fields: []string{"kms.Material.Vault", "kms.VaultForm.Cipher", "kms.VaultForm.KDF"}}
+
+	// ShortKeys are stored in the form of package short, which release 1 cannot read.
+	ShortKeys = &Feature{Name: "Shorter records of keys", Level: 2, Schemas: []string{"kms.Key in the short form"}}
+
+	// ShortBatches are log entries that do not repeat guards.
+	ShortBatches = &Feature{Name: "Shorter log entries", Level: 2, Commands: []fsm.CommandKind{fsm.CommandShortBatch}}
 
 	// UseCounts are stored with the last uses of a key.
 	UseCounts = &Feature{Name: "Uses of keys by day", Level: 2, Fields: []string{"kms.Usage.Days", "kms.UseCount.Day", "kms.UseCount.Counter", "kms.UseCount.Uses"}}

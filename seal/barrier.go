@@ -1,8 +1,6 @@
 package seal
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -11,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/mac"
 	"github.com/lockstep-kms/lockstep/secret"
 )
 
@@ -238,14 +237,12 @@ func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 	if b.now == nil {
 		return id
 	}
-	h := hmac.New(sha256.New, b.now.index)
-	var message []byte
-	for _, s := range append([]string{label}, parts...) {
+	message := append(binary.BigEndian.AppendUint32(make([]byte, 0, 192), uint32(len(label))), label...)
+	for _, s := range parts {
 		message = binary.BigEndian.AppendUint32(message, uint32(len(s)))
 		message = append(message, s...)
 	}
-	h.Write(message)
-	h.Sum(id[:0])
+	mac.Sum(&id, b.now.index, message)
 	return id
 }
 

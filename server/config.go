@@ -144,7 +144,7 @@ type RaftConfig struct {
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
 	TrailingBytes      int64         `yaml:"trailing_bytes" help:"bytes of log entries kept behind a snapshot, if that is less than trailing_logs; those since the snapshot before it stay. 0 is no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
-	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"bytes of log entries after which a snapshot is taken, or a quarter of the last snapshot's size if that is more. 0 is no limit"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"bytes of log entries after which a snapshot is taken, or an eighth of the last snapshot's size if that is more. 0 is no limit"`
 	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }

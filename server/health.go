@@ -35,7 +35,7 @@ func (n *node) health(st replica.Status) sys.Health {
 	switch {
 	case stopping:
 		h.Reason = "stopping"
-	case !h.Initialized:
+	case !h.Initialized && st.Quarantined == "" && st.DiskTrouble == "": // either may be why a new node does not get the cluster's state
 		h.Reason = string(kms.CodeNotInitialized)
 	case configErr != nil:
 		h.Reason = "seal_config"

@@ -67,11 +67,18 @@ type node struct {
 	refusals *limit.Quota // lines about operators that were refused while the node was sealed
 
 	stopping atomic.Bool // the API is served for those who have not seen it yet
+	closed   atomic.Bool // the catalog was sealed for the last time
 
-	opening    sync.Mutex  // held while a barrier is being put to use or taken away
-	decrypting atomic.Bool // the records, which takes a while when there are millions
+	opening    chan struct{} // full while a barrier is being put to use or taken away
+	decrypting atomic.Bool   // the records, which takes a while when there are millions
 	sealed     atomic.Pointer[sealRecord]
 	sealing    sealings
+}
+
+// lockBarrier uses no mutex, since its holder waits for other nodes, and simulated time stands still behind a mutex.
+func (n *node) lockBarrier() (unlock func()) {
+	n.opening <- struct{}{}
+	return func() { <-n.opening }
 }
 
 // sealRecord is the decoded seal configuration of one revision.
@@ -120,15 +127,17 @@ func (n *node) bindDirectory(ctx context.Context) {
 			}
 			if err != nil {
 				n.log.Error("the data directory could not be bound to the cluster", "error", err)
-				return
 			}
-			n.transport.Recheck()
-			return
+			if err == nil || !transport.Pause(ctx, time.Second) {
+				break
+			}
+			continue
 		}
 		if _, err := feed.Next(ctx); err != nil {
 			return
 		}
 	}
+	n.transport.Recheck()
 }
 
 // SealStatus implements sys.Node.
@@ -286,8 +295,7 @@ func errSealedSince() error {
 // open puts a barrier to use that c's shares gave when the node had been sealed so often. The first
 // unseal of a cluster is recorded before anything is opened: from then on init cannot replace the keys. by is what to record when no shares gave it.
 func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals int, by ...audit.Pair) error {
-	n.opening.Lock()
-	defer n.opening.Unlock()
+	defer n.lockBarrier()()
 	if !n.catalog.Sealed() {
 		b.Wipe()
 		return nil
@@ -307,11 +315,15 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 	n.log.InfoContext(ctx, "decrypting the records")
 	n.sponsor.LookAround(wanted, b, c.Wrappers)  // once this node serves, the next one may be restarted
 	switch err := n.catalog.Unseal(wanted, b); { // which wipes b when it fails
+	case n.closed.Load(): // nobody else would wipe the keys
+		n.catalog.Seal()
+		return errSealedSince()
 	case wanted.Err() != nil:
 		return errSealedSince()
 	case err != nil:
 		return kms.AsError(err)
 	}
+	n.replica.Unsealed()
 	n.log.InfoContext(ctx, "the node is unsealed")
 	if len(by) == 0 {
 		n.hold(autounseal.Unseal(n.replica.LogNow()))
@@ -486,8 +498,7 @@ func (n *node) sealMember(ctx context.Context, name string) error {
 func (n *node) sealLocal(ctx context.Context, by string) {
 	n.relay.Drop()
 	n.sealing.add(n.unsealer.Close)
-	n.opening.Lock()
-	defer n.opening.Unlock()
+	defer n.lockBarrier()()
 	if n.catalog.Sealed() {
 		return
 	}

@@ -16,8 +16,7 @@ const eventRestore = "RestoreCluster"
 func (n *node) replaced() {
 	n.relay.Drop()
 	n.sealing.add(n.unsealer.Close)
-	n.opening.Lock()
-	defer n.opening.Unlock()
+	defer n.lockBarrier()()
 	n.catalog.Seal()
 	n.anchors.Forget()
 	n.log.Warn("the cluster was restored from a backup: the node is sealed, and opens with the backup's key shares")

@@ -39,6 +39,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/service"
+	"github.com/lockstep-kms/lockstep/platform/socket"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/secret"
 	"github.com/lockstep-kms/lockstep/server/anchor"
@@ -54,6 +55,7 @@ import (
 // Seams are what tests put in place of the outside world. The zero value is a real node.
 type Seams struct {
 	Version      string // of the product, shown in health and members
+	Level        uint32 // the highest that the node admits to know
 	Logger       *slog.Logger
 	APIListener  net.Listener
 	PeerListener net.Listener
@@ -111,7 +113,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	if seams.Version == "" {
 		seams.Version = "dev"
 	}
-	n := &node{cfg: cfg, version: seams.Version, log: s.log, files: files,
+	n := &node{cfg: cfg, version: seams.Version, log: s.log, files: files, opening: make(chan struct{}, 1),
 		refusals: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
 	n.anchors, n.watch = anchor.New(), newWatch(n)
 	s.node = n
@@ -198,10 +200,10 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 		n.log.Error("the cluster went on to keys that this node does not have", "error", err)
 		n.sealLocal(context.Background(), "the cluster, whose rekey was finished without this node")
 	})
-	s.closeLater("catalog", func() error { n.catalog.Seal(); return nil })
+	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
 
 	peer := n.files.peer.Load()
-	identity := replica.NewIdentity(replica.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: seams.Version,
+	identity := replica.NewIdentity(replica.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: seams.Version, Level: seams.Level,
 		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
 	var err error
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: seams.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
@@ -265,7 +267,7 @@ func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 	}
 	operations := mount(router, d, cfg, seams.Version, svc, s.node.named)
 	s.node.gates = map[string]*door.Gate{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
-	s.http = door.Server(d.Handler(router), s.logs.Of("api"))
+	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
 
 	s.api = seams.APIListener
 	if s.api == nil {
@@ -273,7 +275,7 @@ func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 		if err != nil {
 			return fmt.Errorf("api_listen: %w", err)
 		}
-		s.api = l
+		s.api = socket.Listener{Listener: l}
 	}
 	s.closeLater("API listener", func() error { return ignoreClosed(s.api.Close()) })
 	if err := s.openScrapes(cfg, scrapes); err != nil {
@@ -323,7 +325,8 @@ func sourceOf(proxies []string) func(peer string, forwarded []string) string {
 // Run serves until ctx ends or the node has to stop, then closes everything.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 3)
-	go func() { served <- s.http.Serve(s.api) }()
+	api := door.Lean(s.api, s.http)
+	go func() { served <- s.http.Serve(api) }()
 	if s.vault != nil {
 		go func() { served <- s.vaultHTTP.Serve(s.vault) }()
 	}
@@ -357,6 +360,7 @@ func (s *Server) Run(ctx context.Context) error {
 			h.Close()
 		}
 	}
+	api.Drain(grace)
 	return errors.Join(err, s.close())
 }
 

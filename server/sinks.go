@@ -4,12 +4,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sync"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/sink"
+	"github.com/lockstep-kms/lockstep/platform"
 )
 
 func (s *Server) openAudit(cfg Config) (*audit.Log, error) {
@@ -87,7 +87,7 @@ func (s *Server) openSink(c AuditConfig, text string) (audit.Sink, error) {
 
 func (s *Server) openAuditFile(c AuditConfig, path string) (audit.Sink, error) {
 	return audit.Open("file:"+path, c.Timeout, func() (audit.Sink, error) {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		if err := platform.MakeDirs(filepath.Dir(path)); err != nil {
 			return nil, err
 		}
 		return audit.OpenFile(path, audit.FileOptions{Fsync: c.Durability == "fsync", MaxSize: c.MaxSize, MaxAge: c.MaxAge,

@@ -32,7 +32,9 @@ func (s *Server) openUsage() {
 	s.closeLater("key usage", func() error {
 		cancel()
 		<-done
-		s.node.writeUsage(context.Background(), usageGrace)
+		patient, cancel := s.patience()
+		defer cancel()
+		s.node.writeUsage(patient, usageGrace)
 		return nil
 	})
 }

@@ -45,6 +45,8 @@ var Advice = map[string]string{
 	"audit_blocked":   "free space on the audit disk or repair it; the node goes on by itself",
 	"stopping":        "nothing, if somebody restarts it",
 
+	"voting_replica": "it keeps its vote while the majority needs it: bring voters back or add some; or restart {} without the setting replica",
+
 	"no_vote": "if the node is to count again: 'lockstep operator promote {}'",
 	"joining": "wait: it has a vote once it has caught up",
 	"level":   "if nobody wants to go back to the release before any more: 'lockstep operator level hold --off'",

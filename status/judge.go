@@ -168,10 +168,12 @@ func (r *Report) judgeBackup(h *wire.HealthAnswer) {
 	}
 }
 
-// JudgeMembers warns of votes that are missing.
+// JudgeMembers warns of votes that are missing, and of those that should be gone.
 func (r *Report) JudgeMembers(members []kms.Member) *Bearing {
 	for _, m := range members {
 		switch {
+		case m.Voter && m.Replica:
+			r.Warn("voting_replica", "%s is set to be a replica, but still votes", m.Name)
 		case m.Voter, m.Replica:
 		case m.Demoted:
 			r.Warn("no_vote", "%s has no vote: an operator took it", m.Name)

@@ -20,11 +20,16 @@ type Sample struct {
 }
 
 // Parse reads Prometheus's text format.
-func Parse(text []byte, at time.Time) (*Sample, error) {
+func Parse(text []byte, at time.Time) (_ *Sample, err error) {
+	defer func() {
+		if recover() != nil || err != nil { // the parser panics over some names in braces
+			err = fmt.Errorf("the node's response is not in a metrics format")
+		}
+	}()
 	p := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := p.TextToMetricFamilies(bytes.NewReader(text))
 	if err != nil {
-		return nil, fmt.Errorf("the node's response is not in a metrics format")
+		return nil, err
 	}
 	return &Sample{at, families}, nil
 }

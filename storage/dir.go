@@ -80,7 +80,7 @@ func Open(dir string) (*Dir, error) {
 		err = d.createNode()
 	}
 	if err == nil {
-		d.epochs, err = loadEpochs(path)
+		d.epochs, err = loadEpochs(path, d.node)
 	}
 	if err == nil {
 		err = makePrivate(d.RaftDir())
@@ -130,7 +130,7 @@ func (d *Dir) SetClusterID(id string) error {
 			return err
 		}
 		d.node = next
-		return nil
+		return d.saveEpochs(d.epochs)
 	default:
 		return fmt.Errorf("data directory %s belongs to cluster %s, not %s", d.path, d.node.ClusterID, id)
 	}
@@ -147,7 +147,8 @@ func (d *Dir) Close() error {
 // createNode gives a fresh directory its identity. A directory with Raft state but no identity
 // has lost it: a new one would let an old log speak for a node that never voted for it.
 func (d *Dir) createNode() error {
-	if _, err := os.Stat(d.RaftDir()); err == nil {
+	_, noLog := os.Stat(d.RaftDir())
+	if _, noEpoch := os.Stat(filepath.Join(d.path, epochFile)); noLog == nil || noEpoch == nil {
 		return fmt.Errorf("data directory %s holds Raft state but no %s: restore that file, or move the directory away and keep it, then the node joins as new", d.path, nodeFile)
 	}
 	var id [16]byte
@@ -163,14 +164,14 @@ func (d *Dir) createNode() error {
 // makePrivate creates path with mode 0700, durably, or takes the rights of group and others away.
 func makePrivate(path string) error {
 	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {
+		err = platform.MakeDirs(path)
+	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		if err := os.MkdirAll(path, 0o700); err != nil {
-			return fmt.Errorf("data directory: %w", err)
-		}
-		return platform.SyncDir(filepath.Dir(path))
 	case err != nil:
 		return fmt.Errorf("data directory: %w", err)
+	case info == nil: // it is new
+		return nil
 	case !info.IsDir():
 		return fmt.Errorf("data directory %s is not a directory", path)
 	case !platform.PrivateModes || info.Mode().Perm()&0o077 == 0:
@@ -220,7 +221,7 @@ func loadNode(dir string) (node, error) {
 	}
 	n, err := parseNode(b)
 	if err != nil {
-		return node{}, fmt.Errorf("%s: %w", path, err)
+		return node{}, damagedFile(path, err)
 	}
 	return n, nil
 }
@@ -272,7 +273,7 @@ func saveFile(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(writeAt(f, append(b, '\n')), f.Sync(), f.Close())
+	err = errors.Join(writeAt(f, append(b, '\n')), platform.Sync(f), f.Close())
 	if err == nil {
 		err = os.Rename(path+".tmp", path)
 	}

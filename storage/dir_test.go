@@ -259,3 +259,33 @@ func TestFsckOfAnEmptyNode(t *testing.T) {
 		t.Error("Fsck of nothing")
 	}
 }
+
+// Whichever bit of the small files flips, the directory is what it was, or is refused with advice.
+func TestEveryBitOfTheIdentity(t *testing.T) {
+	path := t.TempDir()
+	d, err := Open(path)
+	must(t, err)
+	must(t, errors.Join(d.SetEpochs(1, 7), d.SetClusterID("c1d2"), d.Hold(func(Held) Held { return Held{Node: true} })(), d.Close()))
+	for _, name := range []string{nodeFile, epochFile, heldFile} {
+		file := filepath.Join(path, name)
+		content, err := os.ReadFile(file)
+		must(t, err)
+		f, err := os.OpenFile(file, os.O_WRONLY, 0)
+		must(t, err)
+		defer f.Close()
+		for bit := range 8 * len(content) {
+			content[bit/8] ^= 1 << (bit % 8)
+			must(t, writeAt(f, content))
+			if got, err := Open(path); err == nil {
+				if began, newest := got.Epochs(); got.node != d.node || began != 1 || newest != 7 || got.Held() != d.Held() {
+					t.Fatalf("%s is taken with %s", name, content)
+				}
+				must(t, got.Close())
+			} else if !strings.Contains(err.Error(), "away and keep it") {
+				t.Fatalf("no advice for %s: %v", content, err)
+			}
+			content[bit/8] ^= 1 << (bit % 8)
+		}
+		must(t, writeAt(f, content))
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -43,6 +44,7 @@ func checkStart(tail span, s *SnapshotStore) error {
 		return err
 	}
 	var from uint64 // index of the newest intact snapshot
+	var chosen string
 	var damaged error
 	s.checked.Store(nil)
 	for _, meta := range metas {
@@ -50,7 +52,7 @@ func checkStart(tail span, s *SnapshotStore) error {
 		if err == nil {
 			r.Close()
 			s.checked.Store(&meta.ID)
-			from = meta.Index
+			from, chosen = meta.Index, meta.ID
 			break
 		}
 		damaged = errors.Join(damaged, err)
@@ -60,9 +62,14 @@ func checkStart(tail span, s *SnapshotStore) error {
 		return errors.Join(fmt.Errorf("none of the snapshots in %s is intact", s.dir), damaged)
 	case tail.from > from+1:
 		return errors.Join(fmt.Errorf("the raft entries %d to %d are neither in the log nor in an intact snapshot", from+1, tail.from-1), damaged)
-	default:
-		return nil
 	}
+	// A leader's snapshot, and that of a recovery, have entries that are in no log here. The one before cannot stand in for them.
+	for _, id := range ids {
+		if later := placeOf(id); slices.Compare(later[:2], placeOf(chosen)[:2]) > 0 && later[1] > tail.to {
+			return errors.Join(fmt.Errorf("the snapshot %s cannot be used, and the raft log does not reach to its last entry", s.path(id)), damaged)
+		}
+	}
+	return nil
 }
 
 // FsckOptions gives Fsck what it cannot know itself. A nil func leaves that part out.
@@ -111,6 +118,9 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 
 	var r Report
 	n, err := loadNode(dir)
+	if err == nil {
+		_, err = loadEpochs(dir, n)
+	}
 	r.problem(err)
 	r.NodeID, r.ClusterID = n.NodeID, n.ClusterID
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/beat"
 )
 
 // write is one write under way. Its fields are guarded by LogStore.mu.
@@ -28,6 +30,10 @@ func (l *LogStore) write(what string, f func() error) error {
 		return err
 	}
 	l.inflight = append(l.inflight, w)
+	if l.resting {
+		l.resting = false
+		l.timer.Reset(beat.Until(defaultTick))
+	}
 	l.mu.Unlock()
 
 	l.writing.Lock()
@@ -196,13 +202,11 @@ func (l *LogStore) noteSpace(free uint64, err error) {
 
 // watch is the watchdog's goroutine: it counts ticks while writes are under way.
 func (l *LogStore) watch() {
-	ticks := l.options.Ticks
-	if ticks == nil {
-		ticker := time.NewTicker(defaultTick)
-		defer ticker.Stop()
-		ticks = ticker.C
-	}
 	for {
+		ticks := l.options.Ticks
+		if ticks == nil {
+			ticks = l.nextTick()
+		}
 		select {
 		case <-ticks:
 			l.tick()
@@ -210,6 +214,18 @@ func (l *LogStore) watch() {
 			return
 		}
 	}
+}
+
+// nextTick sets the watchdog's own timer. While nothing is written it rests until the next look at the free space.
+func (l *LogStore) nextTick() <-chan time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	period := defaultTick
+	if l.resting = len(l.inflight) == 0; l.resting {
+		period *= probeTicks
+	}
+	l.timer.Reset(beat.Until(period))
+	return l.timer.C
 }
 
 func (l *LogStore) tick() {
@@ -223,6 +239,9 @@ func (l *LogStore) tick() {
 				l.signal()
 			}
 		}
+	}
+	if l.resting { // this tick stands for those that were left out
+		l.ticks += probeTicks - 1 - l.ticks%probeTicks
 	}
 	if l.ticks++; l.ticks%probeTicks == 0 && !l.probing {
 		l.probing = true

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -325,6 +326,30 @@ func TestTickerDrivesTheWatchdog(t *testing.T) {
 	must(t, <-done)
 }
 
+func TestRestingWatchdogMissesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var looks atomic.Int64
+		r := openRig(t, func(o *LogOptions) {
+			o.Ticks, o.Free = nil, func(string) (uint64, error) { looks.Add(1); return 1 << 30, nil }
+		})
+		if time.Sleep(5050 * time.Millisecond); looks.Load() != 5 {
+			t.Errorf("%d looks at the free space in 5 s", looks.Load())
+		}
+		hang := make(chan struct{})
+		r.faults.set(func() { r.faults.hang = hang })
+		done := make(chan error, 1)
+		go func() { done <- r.StoreLog(entry(1)) }()
+		if time.Sleep(3 * time.Second); r.Trouble() != nil {
+			t.Errorf("at 3 s: %v", r.Trouble())
+		}
+		if time.Sleep(defaultTick); !errors.Is(r.Trouble(), ErrDiskHung) {
+			t.Errorf("beyond 3 s: %v", r.Trouble())
+		}
+		close(hang)
+		must(t, <-done)
+	})
+}
+
 func TestLowWaterMark(t *testing.T) {
 	var free atomic.Uint64
 	free.Store(1 << 30)
@@ -352,6 +377,8 @@ func TestLowWaterMark(t *testing.T) {
 	// A truncated end may be written anew, once.
 	must(t, r.DeleteRange(5, 6))
 	must(t, r.StoreLogs(entries(5, 6)))
+	must(t, r.DeleteRange(3, 6)) // all that is left after a compaction
+	must(t, r.StoreLogs(entries(3, 6)))
 	if err := r.StoreLog(entry(7)); !errors.Is(err, ErrDiskLow) {
 		t.Errorf("after the end was rewritten: %v", err)
 	}

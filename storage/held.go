@@ -3,6 +3,8 @@ package storage
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 )
@@ -34,7 +36,17 @@ func (d *Dir) Hold(change func(Held) Held) (write func() error) {
 func (d *Dir) writeHeld() error {
 	d.holding.Lock()
 	defer d.holding.Unlock()
-	return saveFile(filepath.Join(d.path, heldFile), d.Held())
+	return saveFile(filepath.Join(d.path, heldFile), d.Held().summed())
+}
+
+// summedHeld is the content of the file. A wrong date would spread, since the later one counts.
+type summedHeld struct {
+	Held
+	Sum uint32 `json:"sum"` // CRC-32C of the other values
+}
+
+func (h Held) summed() summedHeld {
+	return summedHeld{h, crc32.Checksum(fmt.Appendln(nil, h.Node, h.Cluster, h.At), castagnoli)}
 }
 
 // loadHeld returns what the file says. One that cannot be read says that the node was sealed.
@@ -43,9 +55,9 @@ func loadHeld(dir string) Held {
 	if errors.Is(err, fs.ErrNotExist) {
 		return Held{}
 	}
-	var h Held
-	if err != nil || json.Unmarshal(b, &h) != nil {
+	var h summedHeld
+	if err != nil || json.Unmarshal(b, &h) != nil || h.Sum != 0 && h != h.summed() {
 		return Held{Node: true}
 	}
-	return h
+	return h.Held
 }

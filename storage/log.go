@@ -42,7 +42,7 @@ type LogOptions struct {
 	LowWater uint64
 	// Free reports the free bytes of the file system that holds path; default statfs(2).
 	Free func(path string) (uint64, error)
-	// Ticks drives the hang watchdog; default a ticker of 100 ms. A process that was paused gets
+	// Ticks drives the hang watchdog; default every 100 ms during writes. A process that was paused gets
 	// one tick for the whole pause, so a pause is no hang.
 	Ticks <-chan time.Time
 	// HangTicks is the number of ticks a write may see before it counts as hung; default 30.
@@ -106,19 +106,21 @@ type LogStore struct {
 	writing turn // of the one write that is under way; taken before mu
 
 	mu         sync.Mutex
-	inflight   []*write // guarded by mu: writes under way or waiting for writing
-	failed     error    // guarded by mu: the first failure or corruption, for ever
-	low        error    // guarded by mu: set while commands are refused for want of space
-	hung       error    // guarded by mu: set while a write hangs
-	probing    bool     // guarded by mu: a look at the free space is under way
-	ticks      int      // guarded by mu
-	tail       span     // guarded by mu
-	truncated  bool     // guarded by mu: the end of the log was cut off to be written anew
-	written    uint64   // guarded by mu: the lowest entry that was written since a copy of the log last asked
-	idle       int      // guarded by mu: the fewest bytes of free pages in this hour
-	shrinking  bool     // guarded by mu
-	closed     bool     // guarded by mu
-	isReleased bool     // guarded by mu
+	inflight   []*write    // guarded by mu: writes under way or waiting for writing
+	failed     error       // guarded by mu: the first failure or corruption, for ever
+	low        error       // guarded by mu: set while commands are refused for want of space
+	hung       error       // guarded by mu: set while a write hangs
+	probing    bool        // guarded by mu: a look at the free space is under way
+	ticks      int         // guarded by mu
+	timer      *time.Timer // set under mu: of the watchdog
+	resting    bool        // guarded by mu: the timer leaves ticks out
+	tail       span        // guarded by mu
+	truncated  bool        // guarded by mu: the end of the log was cut off to be written anew
+	written    uint64      // guarded by mu: the lowest entry that was written since a copy of the log last asked
+	idle       int         // guarded by mu: the fewest bytes of free pages in this hour
+	shrinking  bool        // guarded by mu
+	closed     bool        // guarded by mu
+	isReleased bool        // guarded by mu
 }
 
 // OpenLog opens or creates the store in dir (Dir.RaftDir) and verifies every entry in it, so that
@@ -150,7 +152,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		return nil, failed(err)
 	}
 	l := &LogStore{
-		store: store, bolt: bolt, path: path, options: o, idle: math.MaxInt,
+		store: store, bolt: bolt, path: path, options: o, idle: math.MaxInt, timer: time.NewTimer(defaultTick),
 		writing: make(turn, 1), released: make(chan struct{}), wake: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	if n := len(found); n > 0 {
@@ -358,8 +360,8 @@ func (l *LogStore) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
+	suffix := from >= first && to >= last // also the whole log, which may be just what follows a snapshot
 	from, to = max(from, first), min(to, last)
-	suffix := to == last && from > first
 	for err == nil && from <= to && to != 0 {
 		lo, hi := from, to
 		if suffix {

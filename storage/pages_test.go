@@ -75,7 +75,8 @@ func TestFlippedBitsOfEveryPage(t *testing.T) {
 			if native.Uint64(sound[at:]) != uint64(at/size) {
 				kind = "overflow"
 			}
-			if kinds[kind]++; kinds[kind] > 3 {
+			again := freelist && kind != "meta" && kind != "freelist" // the first file had the same tree
+			if kinds[kind]++; kinds[kind] > 3 || again && kinds[kind] > 1 {
 				continue
 			}
 			for bit, step := 0, 1; bit < 8*size; bit += step {

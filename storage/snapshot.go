@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,6 +54,7 @@ type SnapshotStore struct {
 	free     func(path string) (uint64, error)
 
 	checked atomic.Pointer[string] // the snapshot that CheckStart has verified, until the next Open, with which Raft starts
+	damaged sync.Map               // ids of those that were found so; they are not listed any more
 }
 
 // OpenSnapshots opens or creates the snapshot store in dir (Dir.RaftDir), which keeps the retain
@@ -78,6 +80,11 @@ func OpenSnapshots(dir string, retain int, logger *slog.Logger) (*SnapshotStore,
 		}
 	}
 	return s, nil
+}
+
+// LeaveRoomFor has snapshots judge the free space as the log does. It is called before the store is used.
+func (s *SnapshotStore) LeaveRoomFor(l *LogStore) {
+	s.lowWater, s.free = l.options.LowWater, l.options.Free
 }
 
 // Create implements raft.SnapshotStore. The sink gives up with ErrDiskLow rather than take the
@@ -107,8 +114,8 @@ func (s *SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	return sink, nil
 }
 
-// List implements raft.SnapshotStore: at most retain snapshots whose metadata is intact, newest
-// first. A file whose metadata is damaged is reported to the log and left alone.
+// List implements raft.SnapshotStore: at most retain snapshots that are not known to be damaged, newest
+// first. A damaged file is reported to the log, and stays until a later snapshot is written.
 func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.list()
 	if err != nil {
@@ -124,9 +131,12 @@ func (s *SnapshotStore) list() ([]*raft.SnapshotMeta, error) {
 	}
 	var metas []*raft.SnapshotMeta
 	for _, id := range ids {
+		if _, known := s.damaged.Load(id); known {
+			continue
+		}
 		meta, f, err := s.open(id)
 		if err != nil {
-			s.logger.Error("a snapshot cannot be used", "snapshot", id, "error", err)
+			s.unusable(id, err)
 			continue
 		}
 		f.Close()
@@ -136,6 +146,22 @@ func (s *SnapshotStore) list() ([]*raft.SnapshotMeta, error) {
 		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(b.ID, a.ID))
 	})
 	return metas, nil
+}
+
+func (s *SnapshotStore) unusable(id string, why error) {
+	s.logger.Error("a snapshot cannot be used", "snapshot", id, "error", why)
+	if errors.As(why, new(errDamagedSnapshot)) { // other errors may pass
+		s.damaged.Store(id, true)
+	}
+}
+
+// placeOf returns term, index and time by a snapshot's name, which outlasts damage to its content. They are 0 for another name.
+func placeOf(id string) []uint64 {
+	place := make([]uint64, 3)
+	if _, err := fmt.Sscanf(id, "%d-%d-%d", &place[0], &place[1], &place[2]); err != nil {
+		clear(place)
+	}
+	return place
 }
 
 func snapshotIDs(dir string) (ids []string, err error) {
@@ -162,6 +188,7 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		state, err = verifySnapshot(f, meta.Size)
 	}
 	if err != nil {
+		s.unusable(id, err)
 		f.Close()
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}
@@ -220,8 +247,8 @@ func (s *SnapshotStore) Peek(visit func(state io.Reader) error) error {
 
 func (s *SnapshotStore) path(id string) string { return filepath.Join(s.dir, id+snapshotSuffix) }
 
-// reap removes what is older than the retain newest snapshots.
-func (s *SnapshotStore) reap() error {
+// reap removes what is older than the retain newest snapshots, and the damaged ones whose entries are all in the one just written.
+func (s *SnapshotStore) reap(written string) error {
 	metas, err := s.list()
 	if err != nil {
 		return err
@@ -231,7 +258,13 @@ func (s *SnapshotStore) reap() error {
 			return err
 		}
 	}
-	return nil
+	for id := range s.damaged.Range {
+		if index := placeOf(id.(string))[1]; index > 0 && index <= placeOf(written)[1] && id != written {
+			s.damaged.Delete(id)
+			err = errors.Join(err, os.Remove(s.path(id.(string))))
+		}
+	}
+	return err
 }
 
 // snapshotSink writes one snapshot. It is used by one goroutine.
@@ -272,7 +305,7 @@ func (k *snapshotSink) Close() error {
 		return errors.Join(fmt.Errorf("snapshot %s: %w", k.id, err), k.Cancel())
 	}
 	k.closed = true
-	if err := k.store.reap(); err != nil {
+	if err := k.store.reap(k.id); err != nil {
 		k.store.logger.Warn("an old snapshot cannot be removed", "error", err)
 	}
 	return nil
@@ -288,7 +321,7 @@ func (k *snapshotSink) finish() error {
 	if _, err := k.file.Write(k.sum.Sum(nil)); err != nil {
 		return err
 	}
-	if err := k.file.Sync(); err != nil {
+	if err := platform.Sync(k.file); err != nil {
 		return err
 	}
 	if err := os.Rename(k.file.Name(), k.store.path(k.id)); err != nil {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -210,6 +212,7 @@ func TestCheckStart(t *testing.T) {
 		{name: "a snapshot alone", snapshots: []uint64{10}, ok: true},
 		{name: "a damaged snapshot alone", snapshots: []uint64{10}, damage: true},
 		{name: "an older one covers the damaged one", log: [2]uint64{6, 20}, snapshots: []uint64{5, 10}, damage: true, ok: true},
+		{name: "the log ends before the damaged one", log: [2]uint64{1, 7}, snapshots: []uint64{5, 10}, damage: true},
 		{name: "an older one does not", log: [2]uint64{9, 20}, snapshots: []uint64{5, 10}, damage: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -232,8 +235,18 @@ func TestCheckStart(t *testing.T) {
 	}
 }
 
-// FuzzSnapshotFile checks that reading a snapshot file never panics and accepts no file but one
-// that Create and Close could have written.
+// A leader may send the same snapshot twice.
+func TestTwinStandsInForADamagedSnapshot(t *testing.T) {
+	dir := t.TempDir()
+	s := openSnapshots(t, dir)
+	synctest.Test(t, func(t *testing.T) {
+		takeSnapshot(t, s, 10, "state")
+		time.Sleep(time.Second) // for another name
+		flip(t, s.path(takeSnapshot(t, s, 10, "state")), -snapshotFooter-1)
+	})
+	must(t, CheckStart(openLog(t, dir, LogOptions{}), s))
+}
+
 // A start reads the snapshot once to verify it. What happens to the file later is found before it is sent to anybody.
 func TestSnapshotIsVerifiedAgainAfterTheStart(t *testing.T) {
 	dir := t.TempDir()
@@ -254,6 +267,8 @@ func TestSnapshotIsVerifiedAgainAfterTheStart(t *testing.T) {
 	}
 }
 
+// FuzzSnapshotFile checks that reading a snapshot file never panics and accepts no file but one
+// that Create and Close could have written.
 func FuzzSnapshotFile(f *testing.F) {
 	dir := f.TempDir()
 	s := openSnapshots(f, dir)

@@ -141,3 +141,19 @@ func TestTreeReplacesTheKey(t *testing.T) {
 		t.Fatalf("%v %d", k, v)
 	}
 }
+
+// Snapshots are written in this order, also of keys that are short, end in zeros, or differ late.
+func TestTreeOfStringsIsInByteOrder(t *testing.T) {
+	want := []string{"", "\x00", "a", "a\x00", "ab", "abcdefgh", "abcdefgh\x00", "abcdefghi", "b", "\xff"}
+	tree := NewTreeOfStrings[string, int]()
+	for i, key := range slices.Backward(want) {
+		tree.Set(key, i)
+	}
+	for i, from := range want {
+		var got []string
+		tree.Snapshot().Ascend(from, func(key string, _ int) bool { got = append(got, key); return true })
+		if !slices.Equal(got, want[i:]) {
+			t.Errorf("from %q: %q", from, got)
+		}
+	}
+}

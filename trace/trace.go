@@ -7,7 +7,7 @@
 // The header tracestate is dropped, since only programs that add to it need it. The issuers of web identities get neither header: one fetch
 // serves every request that waits for it, and the traces are no business of theirs.
 //
-// It promises that a malformed traceparent counts as none, and that a request without one allocates nothing here.
+// It promises that a malformed traceparent counts as none.
 package trace
 
 import (
@@ -91,8 +91,8 @@ type Request struct {
 	Trace ID
 }
 
-// Context is a context in which a request is served.
-type Context struct {
+// served is a context in which a request is served.
+type served struct {
 	context.Context
 	Request Request
 }
@@ -100,7 +100,7 @@ type Context struct {
 type key struct{}
 
 // Value implements context.Context.
-func (c *Context) Value(k any) any {
+func (c *served) Value(k any) any {
 	if k == (key{}) {
 		return &c.Request
 	}
@@ -108,7 +108,7 @@ func (c *Context) Value(k any) any {
 }
 
 // With returns ctx as the context of a request.
-func With(ctx context.Context, r Request) context.Context { return &Context{ctx, r} }
+func With(ctx context.Context, r Request) context.Context { return &served{ctx, r} }
 
 // From returns the request that is served in ctx; the zero value when none is.
 func From(ctx context.Context) Request {

@@ -94,10 +94,9 @@ func TestContext(t *testing.T) {
 }
 
 func TestNoTraceAllocatesNothing(t *testing.T) {
-	ctx, holder := t.Context(), &Context{}
+	ctx := With(t.Context(), Request{ID: "r"})
 	if n := testing.AllocsPerRun(100, func() {
-		*holder = Context{ctx, Request{ID: "r", Trace: From(ctx).Trace}}
-		if From(holder).ID != "r" || From(holder).Trace.String() != "" {
+		if From(ctx).ID != "r" || From(ctx).Trace.String() != "" {
 			t.Fatal("another request")
 		}
 	}); n != 0 {

@@ -393,7 +393,7 @@ func TestCloseEndsHandshakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	eventually(t, "the handshake began", func() bool { return len(a.handshakes) == 1 })
+	eventually(t, "the handshake began", func() bool { return a.handshakes.Taken() == 1 })
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -405,15 +405,23 @@ func TestCloseEndsHandshakes(t *testing.T) {
 func TestHandshakesAreBounded(t *testing.T) {
 	n := newNetwork(t)
 	a := n.node("a")
-	for range maxHandshakes {
-		a.handshakes <- struct{}{}
+	var oldest net.Conn
+	for i := range maxHandshakes {
+		conn, err := net.Dial("tcp", a.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if i == 0 {
+			oldest = conn
+		}
 	}
-	if err := knock(t, a.Addr().String(), knocker(n.cert("b")), helloOf("b")); err == nil {
-		t.Error("a connection over the bound was served")
-	}
-	<-a.handshakes
 	if err := knock(t, a.Addr().String(), knocker(n.cert("b")), helloOf("b")); err != nil {
-		t.Error(err)
+		t.Errorf("silent connections keep a node out: %v", err)
+	}
+	_ = oldest.SetReadDeadline(time.Now().Add(handshakeTimeout / 2))
+	if _, err := oldest.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("the oldest of them: %v", err)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/lockstep-kms/lockstep/beat"
 )
 
 const (
@@ -142,7 +144,7 @@ func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
 
 // write writes what is queued until the link fails, then returns with an empty queue.
 func (l *link) write(keepAlive time.Duration) {
-	tick := time.NewTicker(keepAlive)
+	tick := time.NewTimer(beat.Until(keepAlive))
 	defer tick.Stop()
 	var (
 		heard  uint64
@@ -155,6 +157,7 @@ func (l *link) write(keepAlive time.Duration) {
 			l.settle()
 			return
 		case <-tick.C:
+			tick.Reset(beat.Until(keepAlive))
 			if now := l.heard.Load(); now != heard {
 				heard, silent = now, 0
 				continue

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/platform/socket"
 )
 
 // stream is a connection whose TLS, certificate name and hello have been checked on both sides.
@@ -85,7 +87,7 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 		return nil, err
 	}
 	shown := t.shown.Load()
-	conn := tls.Server(raw, shown.server)
+	conn := tls.Server(socket.Quiet(raw), shown.server)
 	if err := conn.HandshakeContext(t.ctx); err != nil {
 		return nil, err
 	}
@@ -159,7 +161,7 @@ func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
-	conn := tls.Client(raw, conf)
+	conn := tls.Client(socket.Quiet(raw), conf)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/room"
 )
 
 // Channel is a use of the port, the name of its ALPN protocol.
@@ -114,7 +116,7 @@ type Transport struct {
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	tasks      sync.WaitGroup
-	handshakes chan struct{} // a token for each accepted connection that is not past the hello
+	handshakes *room.Room // accepted connections that are not past the hello
 
 	callsSent, callsServed, dials, accepts, refused atomic.Uint64
 
@@ -145,7 +147,7 @@ func New(cfg Config) (*Transport, error) {
 		log:        cfg.Logger,
 		listener:   listener,
 		quiet:      newThrottle(),
-		handshakes: make(chan struct{}, maxHandshakes),
+		handshakes: room.New(maxHandshakes),
 		streams:    map[*stream]struct{}{},
 		handlers:   map[string]Handler{},
 		callers:    map[string]*caller{},
@@ -285,22 +287,17 @@ func (t *Transport) listen() {
 			}
 			continue
 		}
-		select {
-		case t.handshakes <- struct{}{}:
-		default:
-			_ = raw.Close()
-			continue
-		}
-		if !t.spawn(func() { t.serve(raw) }) {
+		leave := t.handshakes.Enter(room.Source(raw.RemoteAddr().String()), 1, func() { _ = raw.Close() })
+		if !t.spawn(func() { t.serve(raw, leave) }) {
 			_ = raw.Close()
 		}
 	}
 }
 
 // serve takes an accepted connection through the handshake to who uses its channel.
-func (t *Transport) serve(raw net.Conn) {
+func (t *Transport) serve(raw net.Conn, shaken func()) {
 	s, err := t.accept(raw)
-	<-t.handshakes
+	shaken()
 	if err != nil {
 		_ = raw.Close()
 		t.refused.Add(1)

@@ -128,7 +128,7 @@ func Failure(err error) (f *auth.Failure, ok bool) {
 
 // Write answers a request: the request id in the header that AWS's clients read, the state that the answer saw, and,
 // with an error that will pass, when to try again.
-func (e *Edge) Write(w http.ResponseWriter, status int, contentType string, r *gate.Result, err error, body []byte) {
+func (e *Edge) Write(w http.ResponseWriter, q *http.Request, status int, contentType string, r *gate.Result, err error, body []byte) {
 	h := w.Header()
 	h["X-Amzn-Requestid"] = h[wire.HeaderRequestID]
 	h["Content-Type"] = []string{contentType}
@@ -143,7 +143,7 @@ func (e *Edge) Write(w http.ResponseWriter, status int, contentType string, r *g
 		h["Retry-After"] = []string{strconv.FormatInt(int64((after+time.Second-1)/time.Second), 10)}
 	}
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // if it fails the client is gone and nobody is left to tell
+	e.Send(w, q, body)
 }
 
 // retryAfter returns when to try again after err, at least a second; 0 when that would not help.

@@ -85,13 +85,13 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 	if a == nil {
 		d.edge.Refused(trent.scope.Name, kms.CodeNotFound)
-		d.edge.Write(w, http.StatusBadRequest, contentType, nil, nil, trent.body("UnknownOperationException", ""))
+		d.edge.Write(w, q, http.StatusBadRequest, contentType, nil, nil, trent.body("UnknownOperationException", ""))
 		return
 	}
 	read, err := d.edge.ReadBody(w, q)
 	defer read.Release()
-	if d.edge.Serving.Enter() {
-		defer d.edge.Serving.Leave()
+	if place := d.edge.Enter(d.edge.Serving, q); place != nil {
+		defer place.Leave()
 	} else {
 		err = door.Busy()
 	}
@@ -101,21 +101,23 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 	result, err := d.edge.Do(w, q, read.Bytes, &a.api.scope, r)
 	if err != nil {
-		d.refuse(w, a.api, result, err)
+		d.refuse(w, q, a.api, result, err)
 		return
 	}
 	answer, err := json.Marshal(a.render(r.Request, result.Answer))
+	defer clear(answer)
+	gate.WipeAnswer(result.Answer)
 	if err != nil {
 		d.edge.Failed(w, q, err)
-		d.refuse(w, a.api, result, err)
+		d.refuse(w, q, a.api, result, err)
 		return
 	}
-	d.edge.Write(w, http.StatusOK, contentType, result, nil, answer)
+	d.edge.Write(w, q, http.StatusOK, contentType, result, nil, answer)
 }
 
-func (d *Door) refuse(w http.ResponseWriter, of *api, result *gate.Result, err error) {
+func (d *Door) refuse(w http.ResponseWriter, q *http.Request, of *api, result *gate.Result, err error) {
 	x, message := exceptionOf(err)
-	d.edge.Write(w, x.status, contentType, result, err, of.body(x.name, message))
+	d.edge.Write(w, q, x.status, contentType, result, err, of.body(x.name, message))
 }
 
 // request decodes and checks a body. The request is nil beside an error.

@@ -45,12 +45,12 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	if err != nil { // what is asked for stands in the body
 		a := apiOf(q.Header, nil)
 		d.edge.Refused(a.name, kms.CodeOf(err))
-		d.refuse(w, a, nil, err)
+		d.refuse(w, q, a, nil, err)
 		return
 	}
 	var busy error
-	if d.edge.Serving.Enter() {
-		defer d.edge.Serving.Leave()
+	if place := d.edge.Enter(d.edge.Serving, q); place != nil {
+		defer place.Leave()
 	} else {
 		busy = door.Busy()
 	}
@@ -66,7 +66,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 			code = kms.CodeOf(earlier)
 		}
 		d.edge.Refused(a.name, code)
-		d.refuse(w, a, nil, first(busy, err, unknown))
+		d.refuse(w, q, a, nil, first(busy, err, unknown))
 		return
 	}
 	r := aws.Request{Operation: o.op, Refused: busy, Malformed: err}
@@ -86,7 +86,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	var answers []any
 	for _, r.Request = range requests {
 		if result, err = d.edge.Do(w, q, body.Bytes, d.scopes[a], r); err != nil {
-			d.refuse(w, a, result, err)
+			d.refuse(w, q, a, result, err)
 			return
 		}
 		answers = append(answers, result.Answer)
@@ -100,7 +100,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	b.WriteString("<ResponseMetadata>")
 	appendText(&b, "RequestId", door.RequestID(w))
 	b.WriteString("</ResponseMetadata></" + name + "Response>\n")
-	d.edge.Write(w, http.StatusOK, contentType, result, nil, b.Bytes())
+	d.edge.Write(w, q, http.StatusOK, contentType, result, nil, b.Bytes())
 }
 
 const contentType = "text/xml"
@@ -141,7 +141,7 @@ func (d *Door) operation(a *api, f form) (*operation, error) {
 }
 
 // refuse answers an error.
-func (d *Door) refuse(w http.ResponseWriter, a *api, result *gate.Result, err error) {
+func (d *Door) refuse(w http.ResponseWriter, q *http.Request, a *api, result *gate.Result, err error) {
 	e := refusalOf(a, err)
 	fault := "Sender"
 	if e.status >= 500 {
@@ -155,5 +155,5 @@ func (d *Door) refuse(w http.ResponseWriter, a *api, result *gate.Result, err er
 	b.WriteString("</Error>")
 	appendText(&b, "RequestId", door.RequestID(w))
 	b.WriteString("</ErrorResponse>\n")
-	d.edge.Write(w, e.status, contentType, result, err, b.Bytes())
+	d.edge.Write(w, q, e.status, contentType, result, err, b.Bytes())
 }

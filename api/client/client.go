@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -124,10 +125,7 @@ func New(c Config) (*Client, error) {
 	if len(c.Addrs) == 0 {
 		return nil, errors.New("client: no address")
 	}
-	cl := &Client{cfg: c, routes: map[string][]wire.Route{}}
-	for _, rt := range wire.Routes() {
-		cl.routes[rt.Name] = append(cl.routes[rt.Name], rt)
-	}
+	cl := &Client{cfg: c, routes: routesByName()}
 	for i, addr := range c.Addrs {
 		u, err := url.Parse(addr)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -218,3 +216,11 @@ func collect(opts []Option) *options {
 
 // newKey returns an idempotency key that nobody else uses.
 func newKey() string { return rand.Text() }
+
+var routesByName = sync.OnceValue(func() map[string][]wire.Route {
+	all := map[string][]wire.Route{}
+	for _, rt := range wire.Routes() {
+		all[rt.Name] = append(all[rt.Name], rt)
+	}
+	return all
+})

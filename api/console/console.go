@@ -141,10 +141,11 @@ func (v *visit) run(p page) error {
 		v.door.Door.Refused(kms.ConsoleDoor, kms.CodeOf(err))
 		return err
 	}
-	if !v.door.Door.Serving.Enter() {
+	place := v.door.Door.Enter(v.door.Door.Serving, v.q)
+	if place == nil {
 		return door.Busy()
 	}
-	defer v.door.Door.Serving.Leave()
+	defer place.Leave()
 	if p.section != "" {
 		if err := v.admit(); err != nil || v.Who == nil {
 			return err

@@ -49,7 +49,7 @@ func (v *visit) render() {
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(code)
-	v.w.Write(page.Bytes())
+	v.door.Door.Send(v.w, v.q, page.Bytes())
 }
 
 // Remedy says what to do about an error whose message does not.

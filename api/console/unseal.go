@@ -13,8 +13,8 @@ import (
 // system calls the node as the system door does. That door takes no request of a browser for a local one. Here it is known to come
 // from our own page, so it is local if that page is at a loopback address: a name that merely resolves to one may be anybody's.
 func system[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)) (*A, error) {
-	place := v.door.System.Gate()
-	if !place.Enter() {
+	place := v.door.Door.Enter(v.door.System.Gate(), v.q)
+	if place == nil {
 		return nil, door.Busy()
 	}
 	defer place.Leave()

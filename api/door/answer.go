@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/room"
 )
 
 // Status returns the HTTP status of a code.
@@ -92,7 +93,7 @@ func (d *Door) ErrorAt(w http.ResponseWriter, q *http.Request, epoch, index uint
 	if err != nil { // only a message that is no UTF-8 can do that
 		body = []byte(`{"error":{"code":"` + string(kms.CodeInternal) + `","message":"","request_id":"` + id + `"}}`)
 	}
-	d.Write(w, Status(e.Code), epoch, index, body)
+	d.Write(w, q, Status(e.Code), epoch, index, body)
 }
 
 // Failed writes to the log, under the request's id, why the node did not do what was asked; every door calls it once for such an
@@ -127,11 +128,11 @@ func (d *Door) Answer(w http.ResponseWriter, q *http.Request, status int, epoch,
 		d.Error(w, q, err)
 		return
 	}
-	d.Write(w, status, epoch, index, body)
+	d.Write(w, q, status, epoch, index, body)
 }
 
 // Write writes a JSON body that is already encoded, and a newline for those who read it in a terminal.
-func (d *Door) Write(w http.ResponseWriter, status int, epoch, index uint64, body []byte) {
+func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, index uint64, body []byte) {
 	h := w.Header()
 	h["Content-Type"] = d.json
 	h["Cache-Control"] = d.noStore
@@ -140,9 +141,17 @@ func (d *Door) Write(w http.ResponseWriter, status int, epoch, index uint64, bod
 		h["Content-Length"] = []string{strconv.Itoa(len(body) + 1)}
 	}
 	w.WriteHeader(status)
-	// If these fail the client is gone and nobody is left to tell.
-	w.Write(body)
-	w.Write(d.newline)
+	d.Send(w, q, body)
+	d.Send(w, q, d.newline)
+}
+
+// Send writes the body of an answer. When too many bytes wait for their readers, the source with most of them loses connections.
+func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
+	if len(body) > smallBody {
+		cut := func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }
+		defer d.unsent.Enter(room.Source(d.Source(q)), len(body), cut)()
+	}
+	_, _ = w.Write(body) // if it fails the client is gone and nobody is left to tell
 }
 
 // FormatIndex returns "EPOCH.INDEX".

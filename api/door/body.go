@@ -15,7 +15,7 @@ import (
 
 const (
 	firstBuffer = 4 << 10
-	smallBody   = 64 << 10 // a larger body needs one of the few tokens
+	smallBody   = 64 << 10 // a larger body needs one of the few places
 )
 
 // buffers keeps small body buffers. They are wiped before they come back.
@@ -25,7 +25,7 @@ type buffers struct{ pool sync.Pool }
 type Body struct {
 	Bytes []byte
 	door  *Door
-	large bool
+	large Place // nil for a small body
 }
 
 // Release wipes the body and gives its room back.
@@ -36,9 +36,9 @@ func (b *Body) Release() {
 	full := b.Bytes[:cap(b.Bytes)]
 	clear(b.Bytes)
 	b.Bytes = nil
-	if b.large {
-		<-b.door.large
-		b.large = false
+	if b.large != nil {
+		b.large.Leave()
+		b.large = nil
 	}
 	if len(full) == firstBuffer {
 		b.door.buffers.pool.Put((*[firstBuffer]byte)(full))
@@ -61,7 +61,7 @@ func checkEncoding(w http.ResponseWriter, value string) error {
 }
 
 // ReadBody reads the whole body, which must not be compressed, must arrive within the body timeout and hold at most the body
-// limit. It never holds more than 64 KiB for a request unless one of the LargeBodies tokens is free.
+// limit. It never holds more than 64 KiB for a request unless one of the LargeBodies places is free.
 func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err error) {
 	if q.ContentLength == 0 {
 		return b, nil
@@ -83,7 +83,7 @@ func (d *Door) ReadBody(w http.ResponseWriter, q *http.Request) (b Body, err err
 	} else {
 		b.Bytes = make([]byte, 0, firstBuffer)
 	}
-	if err := b.fill(q.Body); err != nil {
+	if err := b.fill(q); err != nil {
 		b.Release()
 		return b, d.bodyError(w, err)
 	}
@@ -95,15 +95,15 @@ var (
 	errLargeBusy = errors.New("too many large bodies")
 )
 
-// fill reads r to its end.
-func (b *Body) fill(r io.Reader) error {
+// fill reads the body to its end.
+func (b *Body) fill(q *http.Request) error {
 	for {
 		if len(b.Bytes) == cap(b.Bytes) {
-			if err := b.grow(); err != nil {
+			if err := b.grow(q); err != nil {
 				return err
 			}
 		}
-		n, err := r.Read(b.Bytes[len(b.Bytes):cap(b.Bytes)])
+		n, err := q.Body.Read(b.Bytes[len(b.Bytes):cap(b.Bytes)])
 		b.Bytes = b.Bytes[:len(b.Bytes)+n]
 		if int64(len(b.Bytes)) > b.door.bodyLimit {
 			return errBodyLimit
@@ -118,13 +118,10 @@ func (b *Body) fill(r io.Reader) error {
 }
 
 // grow quadruples the buffer and leaves nothing in the old one.
-func (b *Body) grow() error {
+func (b *Body) grow(q *http.Request) error {
 	size := min(4*cap(b.Bytes), int(b.door.bodyLimit)+1)
-	if size > smallBody && !b.large {
-		select {
-		case b.door.large <- struct{}{}:
-			b.large = true
-		default:
+	if size > smallBody && b.large == nil {
+		if b.large = b.door.Enter(b.door.large, q); b.large == nil {
 			return errLargeBusy
 		}
 	}

@@ -16,6 +16,10 @@ import (
 // maxDepth is how deep objects and arrays may nest. A policy document needs 6.
 const maxDepth = 32
 
+// maxValues is how many values a body may have. Decoded, each takes many times the three bytes that it takes to send it, and
+// bodies are decoded before anybody is authenticated. The largest secret can have 16,000.
+const maxValues = 50_000
+
 // Decode decodes a body into v, a pointer to a struct; an empty body is an empty object. Everything
 // that two readers could take for different things is refused with CodeInvalidRequest: duplicate
 // names, names in another case, invalid UTF-8, unknown members, loose base64, trailing data. The
@@ -38,8 +42,8 @@ func decode(body []byte, v any, options ...json.Options) error {
 		}
 		return kms.Errorf(kms.CodeInvalidRequest, "The body must be a JSON object.")
 	}
-	if deeperThan(body, maxDepth) {
-		return kms.Errorf(kms.CodeInvalidRequest, "The body nests deeper than %d levels.", maxDepth)
+	if err := checkShape(body); err != nil {
+		return err
 	}
 	if err := json.Unmarshal(body, v, options...); err != nil {
 		return decodeError(err)
@@ -47,9 +51,9 @@ func decode(body []byte, v any, options ...json.Options) error {
 	return nil
 }
 
-// deeperThan reports whether objects and arrays nest deeper than limit, on any bytes.
-func deeperThan(body []byte, limit int) bool {
-	depth, quoted := 0, false
+// checkShape refuses a body that nests too deeply or has too many values, on any bytes.
+func checkShape(body []byte) error {
+	depth, values, quoted := 0, 1, false
 	for i := 0; i < len(body); i++ {
 		switch c := body[i]; {
 		case quoted && c == '\\':
@@ -58,14 +62,18 @@ func deeperThan(body []byte, limit int) bool {
 			quoted = !quoted
 		case quoted:
 		case c == '{' || c == '[':
-			if depth++; depth > limit {
-				return true
+			if depth++; depth > maxDepth {
+				return kms.Errorf(kms.CodeInvalidRequest, "The body nests deeper than %d levels.", maxDepth)
+			}
+		case c == ',':
+			if values++; values > maxValues {
+				return kms.Errorf(kms.CodeValidation, "The body has more than %d values.", maxValues) // as for any list that is too long
 			}
 		case c == '}' || c == ']':
 			depth--
 		}
 	}
-	return false
+	return nil
 }
 
 func decodeError(err error) error {

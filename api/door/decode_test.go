@@ -131,7 +131,7 @@ func FuzzDecode(f *testing.F) {
 		for _, op := range kms.Operations {
 			got := op.NewRequest()
 			if err := Decode(body, got); err != nil {
-				if kms.CodeOf(err) != kms.CodeInvalidRequest {
+				if code := kms.CodeOf(err); code != kms.CodeInvalidRequest && (code != kms.CodeValidation || strings.Count(string(body), ",") < maxValues) {
 					t.Fatalf("%s: %v", op.Name, err)
 				}
 				continue

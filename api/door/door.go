@@ -3,29 +3,34 @@ package door
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/gorilla/mux"
 
+	"github.com/lockstep-kms/lockstep/api/lean"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/room"
 	"github.com/lockstep-kms/lockstep/trace"
 )
 
 // Limits of a whole server. A handler that legitimately takes longer (a write that waits for every
 // member) moves its own write deadline.
 const (
-	headerTimeout = 10 * time.Second // for the request line and headers
+	headerTimeout = 10 * time.Second // for the request line, the headers, and a body that no handler reads
 	idleTimeout   = 3 * time.Minute  // between requests of a connection
 	writeTimeout  = time.Minute      // from the end of the headers to the end of the answer
 	headerLimit   = 32 << 10         // bytes of the request line and headers
 	connLimit     = 8192             // open connections
 	sourceLimit   = 1024             // open connections from one address or IPv6 /64
+	unsentLimit   = 64 << 20         // bytes of large answers that wait for their readers
 )
 
 // Config bounds a door. The zero value is usable.
@@ -58,7 +63,8 @@ type Door struct {
 	log         *slog.Logger
 	bodyLimit   int64
 	bodyTimeout time.Duration
-	large       chan struct{} // one token for each large body that is being read
+	large       *Gate      // of requests with a large body
+	unsent      *room.Room // large answers that are being written
 	buffers     buffers
 	json        []string // header value, shared and never changed
 	noStore     []string // header value, shared and never changed
@@ -87,7 +93,7 @@ func New(c Config) *Door {
 	if c.LargeBodies <= 0 {
 		c.LargeBodies = 32
 	}
-	d.large = make(chan struct{}, c.LargeBodies)
+	d.large, d.unsent = NewGate(c.LargeBodies), room.New(unsentLimit)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 4096
 	}
@@ -106,6 +112,17 @@ func (d *Door) Router() *mux.Router {
 		d.Refuse(w, q, OfNone, nothingAt(r, q))
 	})
 	return r
+}
+
+// Routed serves by a Router, without the two copies of each request in which mux would pass on its variables. Doors use Variable.
+func Routed(r *mux.Router) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		var found mux.RouteMatch
+		if !r.Match(q, &found) || found.Handler == nil {
+			found.Handler = r
+		}
+		found.Handler.ServeHTTP(w, q)
+	})
 }
 
 // Methods returns the handler of one path: the handler of the request's method, or 405. A GET
@@ -234,10 +251,24 @@ func Server(h http.Handler, logger *slog.Logger) *http.Server {
 
 func serverOf(h http.Handler, logger *slog.Logger, conns, each int) *http.Server {
 	c := &connections{limit: conns, each: each, source: map[netip.Prefix]int{}}
-	s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
+	s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, IdleTimeout: idleTimeout,
 		WriteTimeout: writeTimeout, MaxHeaderBytes: headerLimit, ConnState: c.track, DisableGeneralOptionsHandler: true}
 	if logger != nil {
 		s.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelDebug)
 	}
 	return s
+}
+
+// Lean returns the listener for a Server of the API. The operations of REST and of AWS's clients take the lean path, not only the frequent
+// ones: clients use one connection for all, and a connection that leaves that path does not return.
+func Lean(l net.Listener, s *http.Server) *lean.Listener {
+	var streams []string
+	for _, rt := range wire.Routes() {
+		if rt.Stream {
+			streams = append(streams, rt.Path)
+		}
+	}
+	return lean.Listen(l, s, func(path string) bool {
+		return path == "/" || strings.HasPrefix(path, "/v1/") && !slices.Contains(streams, path)
+	})
 }

@@ -40,6 +40,7 @@ func start(t *testing.T, c Config) (*Door, *httptest.Server) {
 	r.Path("/v1/panic").HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("secret plaintext") })
 	s := httptest.NewUnstartedServer(nil)
 	s.Config = Server(d.Handler(r), slog.New(slog.DiscardHandler))
+	s.Listener = Lean(s.Listener, s.Config)
 	s.Start()
 	t.Cleanup(s.Close)
 	return d, s
@@ -365,8 +366,8 @@ func TestBodyLimit(t *testing.T) {
 		}
 		body.Release()
 	})
-	if len(d.large) != 0 {
-		t.Errorf("%d tokens for large bodies are not back", len(d.large))
+	if d.large.Inside() != 0 {
+		t.Errorf("%d tokens for large bodies are not back", d.large.Inside())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/room"
 )
 
 // Gate lets a number of requests through at a time. A request belongs inside once its body is read and
@@ -16,20 +17,48 @@ type Gate struct {
 	limit   int64
 	inside  atomic.Int64
 	refused atomic.Uint64
+	reserve connections // see Door.Enter
 }
 
 // NewGate returns a gate for limit requests at a time.
-func NewGate(limit int) *Gate { return &Gate{limit: int64(limit)} }
+func NewGate(limit int) *Gate {
+	return &Gate{limit: int64(limit), reserve: connections{limit: limit / 2, each: limit / 16, source: map[netip.Prefix]int{}}}
+}
 
-// Enter reports whether the request may go on; if so, Leave must follow.
+// Enter reports whether a place is free; if so, Leave must follow. Requests use Door.Enter.
 func (g *Gate) Enter() bool {
 	if g.inside.Add(1) <= g.limit {
 		return true
 	}
 	g.inside.Add(-1)
-	g.refused.Add(1)
 	return false
 }
+
+// Place is what a request has in a Gate.
+type Place interface{ Leave() }
+
+// Enter is g.Enter with a reserve, so that a source that fills the gate does not keep out the others: there are half as many places
+// again, and one source gets an eighth of those. It returns nil if there is no place.
+func (d *Door) Enter(g *Gate, q *http.Request) Place {
+	if g.Enter() {
+		return g
+	}
+	p := reserved{g, room.Source(d.Source(q))}
+	if g.reserve.add(p.from) {
+		return p
+	}
+	p.Leave()
+	g.refused.Add(1)
+	return nil
+}
+
+type reserved struct {
+	gate *Gate
+	from netip.Prefix
+}
+
+// Leave implements Place.
+func (p reserved) Leave() { p.gate.reserve.remove(p.from) }
 
 // Inside returns how many requests are inside.
 func (g *Gate) Inside() int { return int(min(g.inside.Load(), g.limit)) }
@@ -48,7 +77,7 @@ func (g *Gate) Limit() int { return int(g.limit) }
 // Leave ends what Enter began.
 func (g *Gate) Leave() { g.inside.Add(-1) }
 
-// connections bounds the open connections of a server, in all and for each source, so that one source
+// connections bounds a number of connections, in all and for each source, so that one source
 // cannot take them all.
 type connections struct {
 	limit, each int
@@ -89,18 +118,4 @@ func (c *connections) remove(from netip.Prefix) {
 	}
 }
 
-// source is the peer's address, or its /64 where it has one, since whoever has one address of that has
-// them all. What is no IP connection is one source.
-func source(conn net.Conn) netip.Prefix {
-	at, err := netip.ParseAddrPort(conn.RemoteAddr().String())
-	if err != nil {
-		return netip.Prefix{}
-	}
-	ip := at.Addr().Unmap().WithZone("")
-	bits := 32
-	if ip.Is6() {
-		bits = 64
-	}
-	p, _ := ip.Prefix(bits) // the bits fit
-	return p
-}
+func source(conn net.Conn) netip.Prefix { return room.Source(conn.RemoteAddr().String()) }

@@ -97,7 +97,7 @@ func TestServerClosesConnectionsOverTheLimit(t *testing.T) {
 			ended <- struct{}{}
 		}
 	}
-	listen := s.Listener
+	listen := Lean(s.Listener, s.Config)
 	served := make(chan error, 1)
 	go func() { served <- s.Config.Serve(listen) }()
 	t.Cleanup(func() { s.Config.Close(); <-served })

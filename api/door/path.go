@@ -9,20 +9,12 @@ import (
 
 // Path returns a matcher for the escaped path of a request, which stands for mux's own on the way of
 // every request: it compares segments and needs no regular expression. A segment of template in braces
-// is a variable and takes any segment that is not empty.
+// is a variable and takes any segment that is not empty; Variable reads it.
 func Path(template string) mux.MatcherFunc {
 	want := strings.Split(template, "/")
-	names := make([]string, len(want)) // of variables; "" elsewhere
-	variables := 0
-	for i, s := range want {
-		if strings.HasPrefix(s, "{") && strings.HasSuffix(s, "}") {
-			names[i] = s[1 : len(s)-1]
-			variables++
-		}
-	}
 	head, _, _ := strings.Cut(template, "{")
 	tail := template[strings.LastIndexByte(template, '}')+1:]
-	return func(q *http.Request, match *mux.RouteMatch) bool {
+	return func(q *http.Request, _ *mux.RouteMatch) bool {
 		if !strings.HasSuffix(q.URL.Path, tail) || !strings.HasPrefix(q.URL.Path, head) { // as for most routes, and cheaper than escaping
 			return false
 		}
@@ -34,19 +26,26 @@ func Path(template string) mux.MatcherFunc {
 		for i := range want {
 			var segment string
 			segment, rest, _ = strings.Cut(rest, "/")
-			if names[i] == "" && segment != want[i] || names[i] != "" && segment == "" {
+			if segment != want[i] && (segment == "" || !strings.HasPrefix(want[i], "{")) {
 				return false
 			}
 		}
-		vars := make(map[string]string, variables)
-		for _, name := range names {
-			var segment string
-			segment, path, _ = strings.Cut(path, "/")
-			if name != "" {
-				vars[name] = segment
-			}
-		}
-		match.Vars = vars
 		return true
+	}
+}
+
+// Variable returns a function that reads a variable, still escaped, from the escaped paths that match template. It returns nil if the
+// template has no such variable.
+func Variable(template, name string) func(path string) string {
+	before, _, found := strings.Cut(template, "{"+name+"}")
+	if !found {
+		return nil
+	}
+	segments := strings.Count(before, "/") + 1
+	return func(path string) (segment string) {
+		for range segments {
+			segment, path, _ = strings.Cut(path, "/")
+		}
+		return segment
 	}
 }

@@ -1,7 +1,6 @@
 package door
 
 import (
-	"maps"
 	"net/http"
 	"net/url"
 	"testing"
@@ -35,13 +34,16 @@ func TestPathMatchesAsMux(t *testing.T) {
 			var want, got mux.RouteMatch
 			router.Match(q, &want)
 			theirs := want.Route != nil
-			if ours(q, &got) != theirs || theirs && !maps.Equal(got.Vars, want.Vars) {
-				t.Errorf("%s on %q: vars %v, mux has %v (%v)", template, path, got.Vars, want.Vars, theirs)
+			if ours(q, &got) != theirs {
+				t.Errorf("%s on %q: mux says %v", template, path, theirs)
+			}
+			for name, value := range want.Vars {
+				if got := Variable(template, name)(u.EscapedPath()); got != value {
+					t.Errorf("%s on %q: %s is %q, mux has %q", template, path, name, got, value)
+				}
 			}
 			if theirs {
 				matched++
-			} else if got.Vars != nil {
-				t.Errorf("%s on %q: variables without a match", template, path)
 			}
 		}
 	}

@@ -23,12 +23,14 @@ func TestEncodeCrypto(t *testing.T) {
 				&kms.DecryptAnswer{Plaintext: blob, KeyID: arn, KeyMaterialID: text},
 				&kms.GenerateDataKeyAnswer{Plaintext: blob, CiphertextBlob: blob, KeyID: text},
 				&kms.GenerateDataKeyAnswer{CiphertextBlob: blob, KeyID: arn, KeyMaterialID: text},
+				&kms.BatchAnswer{},
+				&kms.BatchAnswer{Results: []kms.BatchResult{{Plaintext: blob, KeyID: arn}, {CiphertextBlob: blob, KeyID: arn + text}, {Plaintext: blob, CiphertextBlob: blob, KeyID: arn}}},
 			} {
 				want, err := json.Marshal(answer)
 				if err != nil {
 					t.Fatal(err)
 				}
-				got := encodeCrypto(answer)
+				got := encodeCrypto(nil, answer)
 				if plain := text == "" || text == arn || text[0] == 'x'; plain && got == nil {
 					t.Errorf("%T with %q took the long way", answer, text)
 				}
@@ -38,7 +40,8 @@ func TestEncodeCrypto(t *testing.T) {
 			}
 		}
 	}
-	if encodeCrypto(&kms.KeyAnswer{}) != nil || encodeCrypto(nil) != nil {
+	failed := &kms.BatchAnswer{Results: []kms.BatchResult{{KeyID: arn}, {KeyID: arn, Error: &kms.ItemError{}}}}
+	if encodeCrypto(nil, failed) != nil || encodeCrypto(nil, &kms.KeyAnswer{}) != nil || encodeCrypto(nil, nil) != nil {
 		t.Error("another answer took the short way")
 	}
 }

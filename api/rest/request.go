@@ -10,8 +10,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/gorilla/mux"
-
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/auth"
@@ -38,8 +36,8 @@ type binding struct {
 
 // field is one field of the request struct that is not in the body.
 type field struct {
-	name  string
 	index int
+	read  func(path string) string // of a field in the path
 }
 
 func bind(rt wire.Route) *binding {
@@ -50,11 +48,11 @@ func bind(rt wire.Route) *binding {
 		if of := t.Field(i).Name; strings.HasSuffix(of, "KeyID") && of != "AccessKeyID" {
 			b.keys = append(b.keys, i)
 		}
-		if name := tag.Get("path"); name != "" && strings.Contains(rt.Path, "{"+name+"}") {
-			b.path = append(b.path, field{name, i})
+		if read := door.Variable(rt.Path, tag.Get("path")); read != nil {
+			b.path = append(b.path, field{i, read})
 		}
 		if name := tag.Get("query"); name != "" {
-			b.query[name] = field{name, i}
+			b.query[name] = field{index: i}
 		}
 	}
 	return b
@@ -86,7 +84,7 @@ func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, bod
 	if len(body) > 0 {
 		c.Auth.BodySHA256 = func() [32]byte { return sha256.Sum256(body) }
 	}
-	if err := b.fillPath(c, q); err != nil {
+	if err := b.fillPath(c); err != nil {
 		return nil, err
 	}
 	if q.URL.RawQuery != "" {
@@ -107,15 +105,14 @@ func (b *binding) call(d *door.Door, w http.ResponseWriter, q *http.Request, bod
 	return c, nil
 }
 
-func (b *binding) fillPath(c *gate.Call, q *http.Request) error {
+func (b *binding) fillPath(c *gate.Call) error {
 	if len(b.path) == 0 {
 		return nil
 	}
-	vars := mux.Vars(q)
 	v := reflect.ValueOf(c.Request).Elem()
 	for _, f := range b.path {
 		// checkPath has seen that the whole path decodes to valid UTF-8.
-		s, err := url.PathUnescape(vars[f.name])
+		s, err := url.PathUnescape(f.read(c.Auth.RawPath))
 		if err != nil {
 			return kms.Errorf(kms.CodeInvalidRequest, "The path is not percent-encoded correctly.")
 		}

@@ -69,7 +69,7 @@ func (d *Door) Mount(r *mux.Router) {
 	}
 	add(wire.SystemRoute(wire.OpenAPI), func(w http.ResponseWriter, q *http.Request) {
 		epoch, index := d.door.Index()
-		d.door.Write(w, http.StatusOK, epoch, index, d.openapi())
+		d.door.Write(w, q, http.StatusOK, epoch, index, d.openapi())
 	})
 	for _, path := range paths {
 		r.MatcherFunc(door.Path(path)).Handler(d.door.Methods(methods[path]))
@@ -82,8 +82,8 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 	return func(w http.ResponseWriter, q *http.Request) {
 		body, err := d.door.ReadBody(w, q)
 		defer body.Release()
-		place := d.door.Serving
-		if !place.Enter() {
+		place := d.door.Enter(d.door.Serving, q)
+		if place == nil {
 			d.refuse(w, q, b, door.Busy())
 			return
 		}
@@ -99,12 +99,13 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 		}
 		call.MaxPlaintext = d.maxText
 		if call.Wait == gate.WaitAll {
-			if !d.waiting.Enter() {
+			waiting := d.door.Enter(d.waiting, q)
+			if waiting == nil {
 				d.refuse(w, q, b, door.Busy())
 				return
 			}
 			place.Leave()
-			place = d.waiting
+			place = waiting
 			door.Extend(w, cmp.Or(call.Timeout, door.Longest))
 		}
 		result, err := d.service.Do(q.Context(), call)
@@ -129,7 +130,11 @@ func (d *Door) answer(w http.ResponseWriter, q *http.Request, b *binding, result
 	case b.route.Stream:
 		d.door.Stream(w, q, result.Epoch, result.Index, result.Answer.(*ceremony.SnapshotAnswer).Content)
 	default:
-		body, err := encode(result.Answer, result.Awaiting)
+		room := rooms.Get().(*answerRoom)
+		defer rooms.Put(room)
+		body, err := encode(room[:0], result.Answer, result.Awaiting)
+		defer clear(body)
+		gate.WipeAnswer(result.Answer)
 		if err != nil {
 			d.door.Error(w, q, err)
 			return
@@ -138,6 +143,6 @@ func (d *Door) answer(w http.ResponseWriter, q *http.Request, b *binding, result
 		if result.Awaiting != nil {
 			status = http.StatusAccepted
 		}
-		d.door.Write(w, status, result.Epoch, result.Index, body)
+		d.door.Write(w, q, status, result.Epoch, result.Index, body)
 	}
 }

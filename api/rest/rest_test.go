@@ -582,6 +582,7 @@ func TestWaitAllOutlivesTheWriteTimeout(t *testing.T) {
 	}}
 	s := httptest.NewUnstartedServer(handler(f, Config{}))
 	s.Config.WriteTimeout = 20 * time.Millisecond
+	s.Listener = door.Lean(s.Listener, s.Config)
 	s.Start()
 	defer s.Close()
 	time.AfterFunc(60*time.Millisecond, func() { close(release) })
@@ -603,6 +604,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add("GET", "/v1/keys/a%2Fb\"", "stale=1", "", []byte(nil))
 	s := &fake{}
 	h := handler(s, Config{})
+	f.Add("GET", "/v1/sys/snapshot", "", "", []byte(nil))
 	f.Fuzz(func(t *testing.T, method, path, query, minIndex string, body []byte) {
 		target := "http://host" + path
 		if query != "" {
@@ -624,7 +626,7 @@ func FuzzRequest(f *testing.F) {
 		if w.Code >= 400 && s.call != nil {
 			t.Fatalf("%d after the service was called", w.Code)
 		}
-		if !json.Valid(w.Body.Bytes()) {
+		if backup := w.Code == http.StatusOK && q.URL.Path == "/v1/sys/snapshot"; !backup && !json.Valid(w.Body.Bytes()) {
 			t.Fatalf("no JSON: %s", w.Body)
 		}
 	})

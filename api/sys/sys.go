@@ -304,11 +304,12 @@ func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in 
 		return
 	}
 	defer body.Release()
-	if !d.gate.Enter() {
+	place := d.door.Enter(d.gate, q)
+	if place == nil {
 		d.refuse(w, q, name, kms.Errorf(kms.CodeThrottled, "The node is serving as many of these requests as it may; try again later."))
 		return
 	}
-	defer d.gate.Leave()
+	defer place.Leave()
 	if err := door.Decode(body.Bytes, in); err != nil {
 		d.refuse(w, q, name, err)
 		return

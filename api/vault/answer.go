@@ -50,7 +50,7 @@ func (d *Door) send(w http.ResponseWriter, q *http.Request, status int, body obj
 		return
 	}
 	epoch, index := d.edge.Index()
-	d.edge.Write(w, status, epoch, index, out)
+	d.edge.Write(w, q, status, epoch, index, out)
 }
 
 // errAbsent is Vault's answer to reading or listing what is not there: 404 with an empty list of errors.

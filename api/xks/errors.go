@@ -87,14 +87,14 @@ func message(s string) string {
 	return s[:min(len(s), maxMessage)]
 }
 
-func (d *Door) refuse(w http.ResponseWriter, r *gate.Result, err error) {
-	d.fail(w, r, err, failureOf(kms.CodeOf(err)))
+func (d *Door) refuse(w http.ResponseWriter, q *http.Request, r *gate.Result, err error) {
+	d.fail(w, q, r, err, failureOf(kms.CodeOf(err)))
 }
 
-func (d *Door) fail(w http.ResponseWriter, r *gate.Result, err error, f failure) {
+func (d *Door) fail(w http.ResponseWriter, q *http.Request, r *gate.Result, err error, f failure) {
 	body, _ := json.Marshal(struct { // of ASCII only: it cannot fail
 		Name    string `json:"errorName"`
 		Message string `json:"errorMessage"`
 	}{f.name, message(kms.AsError(err).Message)})
-	d.edge.Write(w, f.status, contentType, r, err, body)
+	d.edge.Write(w, q, f.status, contentType, r, err, body)
 }

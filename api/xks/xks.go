@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/gate"
 )
 
 // answerWithin is how long a request waits for anything but a processor: the 250 ms that AWS KMS waits, less one
@@ -114,18 +115,18 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	switch {
 	case a == nil:
 		d.edge.Refused("xks", kms.CodeNotFound)
-		d.fail(w, nil, kms.Errorf(kms.CodeNotFound, "The path is none of the XKS proxy API, or names a region that is not served."), invalidURIPath)
+		d.fail(w, q, nil, kms.Errorf(kms.CodeNotFound, "The path is none of the XKS proxy API, or names a region that is not served."), invalidURIPath)
 		return
 	case q.Method != http.MethodPost:
 		d.edge.Refused("xks", kms.CodeMethodNotAllowed)
 		w.Header().Set("Allow", http.MethodPost)
-		d.refuse(w, nil, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes POST."))
+		d.refuse(w, q, nil, kms.Errorf(kms.CodeMethodNotAllowed, "This path takes POST."))
 		return
 	}
 	body, err := d.edge.ReadBody(w, q)
 	defer body.Release()
-	if d.edge.Serving.Enter() {
-		defer d.edge.Serving.Leave()
+	if place := d.edge.Enter(d.edge.Serving, q); place != nil {
+		defer place.Leave()
 	} else {
 		err = door.Busy()
 	}
@@ -137,16 +138,18 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	}
 	result, err := d.edge.Do(w, q.WithContext(ctx), body.Bytes, scopeOf(q), r)
 	if err != nil {
-		d.refuse(w, result, err)
+		d.refuse(w, q, result, err)
 		return
 	}
 	out, err := json.Marshal(a.answer(d, result.Answer))
+	defer clear(out)
+	gate.WipeAnswer(result.Answer)
 	if err != nil {
 		d.edge.Failed(w, q, err)
-		d.refuse(w, result, err)
+		d.refuse(w, q, result, err)
 		return
 	}
-	d.edge.Write(w, http.StatusOK, contentType, result, nil, out)
+	d.edge.Write(w, q, http.StatusOK, contentType, result, nil, out)
 }
 
 const contentType = "application/json"

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
@@ -176,8 +177,10 @@ func (f *logFile) add(c *chunk) {
 	f.skipped += int64(c.skipped)
 }
 
+var buffers = sync.Pool{New: func() any { return new([maxLine]byte) }}
+
 // follow reads what was added to the file, until ctx ends. A torn line at the end waits for its newline.
-func (f *logFile) follow(ctx context.Context, buf []byte) error {
+func (f *logFile) follow(ctx context.Context) error {
 	if f.whole {
 		return nil
 	}
@@ -193,8 +196,10 @@ func (f *logFile) follow(ctx context.Context, buf []byte) error {
 		f.inode, f.source = inode{}, inode{} // it was written anew under its name
 		return errMoved
 	}
+	buf := buffers.Get().(*[maxLine]byte)
+	defer buffers.Put(buf)
 	for ctx.Err() == nil {
-		n, err := file.ReadAt(buf, f.end)
+		n, err := file.ReadAt(buf[:], f.end)
 		if n == 0 || err != nil && err != io.EOF {
 			if err == io.EOF {
 				f.whole, err = f.zipped > 0, nil

@@ -11,14 +11,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/beat"
 )
 
 const (
 	suffix       = ".idx"
 	defaultEvery = 200 * time.Millisecond
+	restFactor   = 5 // looks are so much rarer while they find nothing; a search looks for itself
 	// settle is how long after a change of the directory it is listed again each time: a file system's clock is coarse, and
 	// a write may end in a file that was just moved.
 	settle = 2 * time.Second
@@ -41,6 +44,7 @@ type Index struct {
 	log       *slog.Logger
 	cancel    context.CancelFunc
 	done      chan struct{} // closed when the follower has ended
+	stirred   atomic.Bool   // a look has found something to read
 
 	turn   chan struct{} // capacity 1: holds who may touch what follows
 	files  []*logFile    // oldest first
@@ -52,7 +56,6 @@ type Index struct {
 	held   error         // why index files could not be written, whose rows are kept in memory, or removed; nil: they were
 	wanted []wanted      // copies that are to be made
 	failed time.Time     // when one could not be made
-	buf    []byte
 }
 
 // Open starts to follow the files of a sink. What cannot be read or written is told by Search and in the log.
@@ -65,7 +68,7 @@ func Open(o Options) *Index {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	x := &Index{path: o.Path, dir: o.Path + ".index", log: o.Logger, cancel: cancel, done: make(chan struct{}),
-		turn: make(chan struct{}, 1), buf: make([]byte, maxLine)}
+		turn: make(chan struct{}, 1)}
 	go x.run(ctx, o.Every)
 	return x
 }
@@ -88,8 +91,6 @@ func (x *Index) Close() error {
 func (x *Index) run(ctx context.Context, every time.Duration) {
 	defer close(x.done)
 	x.removeTorn()
-	tick := time.NewTicker(every)
-	defer tick.Stop()
 	var said string
 	for {
 		err := x.update(ctx)
@@ -104,10 +105,14 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 		if x.makeCopies(ctx) {
 			continue
 		}
+		period := every
+		if !x.stirred.Swap(false) {
+			period *= restFactor
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.Next(period):
 		}
 	}
 }
@@ -192,13 +197,14 @@ func (x *Index) try(ctx context.Context) error {
 		if active == nil || size == active.end {
 			return nil
 		}
-		err = x.missing(active.path, active.follow(ctx, x.buf))
+		err = x.missing(active.path, active.follow(ctx))
 	} else {
 		x.listed, x.change, x.active, x.unread, x.held = time.Now(), dir.ModTime(), now, nil, nil
 		if err = x.list(); err == nil {
 			err = x.readAll(ctx)
 		}
 	}
+	x.stirred.Store(true)
 	x.stale = err != nil || x.unread != nil || x.held != nil || ctx.Err() != nil
 	slices.SortFunc(x.files, func(a, b *logFile) int {
 		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.seq, b.seq), cmp.Compare(a.id(), b.id()))
@@ -218,7 +224,7 @@ func (x *Index) missing(path string, err error) error {
 // readAll reads what was added to the files. Of rotated ones, to which nothing will be added, it writes the last rows.
 func (x *Index) readAll(ctx context.Context) error {
 	for _, f := range x.files {
-		err := f.follow(ctx, x.buf)
+		err := f.follow(ctx)
 		if err == nil && f.inode != x.active && ctx.Err() == nil {
 			if err := f.flush(); passing(err) {
 				return err

@@ -27,15 +27,14 @@ import (
 	"io"
 	"math"
 	"os"
+
+	fastgzip "github.com/klauspost/compress/gzip"
 )
 
 const (
 	minBlock  = 128 << 10
 	maxBlock  = 64 << 20
 	maxBlocks = 16_000 // the extra field of a member has less than 64 KiB
-
-	// Level 3 has nine tenths of what level 9 saves, in half the time of level 6.
-	level = 3
 
 	tableHead  = 12 + 4 // bytes before the first number
 	tableTail  = 8 + 10 // bytes behind the last size
@@ -61,7 +60,7 @@ func Write(w io.Writer, r io.Reader, size int64, pause func() error) error {
 	}
 	numbers := le.AppendUint32(le.AppendUint64(nil, uint64(size)), uint32(block))
 	var out bytes.Buffer
-	zip, err := gzip.NewWriterLevel(&out, level)
+	zip, err := fastgzip.NewWriterLevel(&out, fastgzip.BestSpeed) // higher levels save little more of a trail
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (u URL) String() string {
 	case Stdout:
 		return "stdout:"
 	default:
-		return u.Kind + "://" + u.Addr
+		return u.Kind + "://" + strings.ReplaceAll(u.Addr, "%", "%25") // of an IPv6 zone
 	}
 }
 
@@ -98,9 +98,9 @@ func (u *URL) parseSyslog(text string) error {
 	}
 	host, port := parsed.Hostname(), parsed.Port()
 	n, err := strconv.ParseUint(port, 10, 16)
-	_, ipErr := netip.ParseAddr(host)
+	ip, ipErr := netip.ParseAddr(host)
 	switch {
-	case ipErr != nil && !hostName.MatchString(host):
+	case ipErr != nil && !hostName.MatchString(host), ip.Zone() != "" && !hostName.MatchString(ip.Zone()):
 		return fmt.Errorf("name the collector: %s://host:port", u.Kind)
 	case err != nil || n == 0 || port[0] == '0':
 		return fmt.Errorf("name the port of the collector: %s://host:port", u.Kind)

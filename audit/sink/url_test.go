@@ -71,6 +71,8 @@ func FuzzParse(f *testing.F) {
 	f.Add("file:/var/log/a.jsonl")
 	f.Add("stdout:")
 	f.Add("syslog+tls://[::1]:6514?ca_file=a&cert_file=b&key_file=c")
+	f.Add("syslog+tls://[::1%25a]:6514")
+	f.Add("syslog+tls://[::1%25a%20b]:6514")
 	f.Fuzz(func(t *testing.T, text string) {
 		u, err := Parse(text)
 		if err != nil {

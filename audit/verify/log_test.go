@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +52,7 @@ func (s signer) Sign(seq uint64, hash chain.Hash, at time.Time) (chain.Head, ed2
 type faulty struct {
 	*audit.FileSink
 	path string
+	kept atomic.Bool // the file is not rotated
 
 	mu     sync.Mutex
 	broken bool // guarded by mu
@@ -67,6 +69,10 @@ func (f *faulty) failing() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.broken
+}
+
+func (f *faulty) WantsRotation(now time.Time) bool {
+	return !f.kept.Load() && f.FileSink.WantsRotation(now)
 }
 
 func (f *faulty) Write(b *audit.Batch) error {
@@ -129,6 +135,14 @@ func (n *node) calls(count int) {
 	for i := range count {
 		_ = n.log.Append(&audit.Record{Time: n.clock.read(), Source: "kms.amazonaws.com", Name: "Encrypt", UserAgent: strings.Repeat("x", i*37%300),
 			Identity: audit.Identity{Type: "Root"}, Node: "n1"})
+	}
+}
+
+// keepFiles ends rotation until the next start, so that the records from now on are in one file. Where a file ends otherwise depends on
+// how far one sink lags behind the other.
+func (n *node) keepFiles() {
+	for _, s := range n.sinks {
+		s.kept.Store(true)
 	}
 }
 
@@ -338,6 +352,7 @@ func (n *node) anchorFound() {
 // A log that finds less than the cluster knows says so.
 func TestLogFindsWhatWasCut(t *testing.T) {
 	n := newNode(t, filepath.Join(t.TempDir(), "n1"))
+	n.keepFiles()
 	n.calls(20)
 	n.sign()
 	head := n.head
@@ -390,6 +405,7 @@ func TestLogGoesOnFromAForgedExplanation(t *testing.T) {
 			for len(n.files("a")) < 4 {
 				n.calls(5)
 			}
+			n.keepFiles()
 			n.sign()
 			n.settle()
 			n.must(n.log.Close())

@@ -61,6 +61,9 @@ func (t *table) note(key uint64, now time.Duration, by int, add bool) int {
 	c := &s.slots[i]
 	if now-c.last > t.forget {
 		c.failures = 0
+		if !add { // what is forgotten is as if it were not stored
+			by = 0
+		}
 	}
 	c.failures = min(max(c.failures+by, 0), math.MaxInt32)
 	c.last = now

@@ -29,6 +29,8 @@ type Keys struct {
 // shard is a part of the cache. It evicts by the clock algorithm: the hand passes over entries found
 // again since it last came by and takes the first that was not.
 type shard struct {
+	size int // of entries, at most
+
 	mu      sync.Mutex
 	index   map[keyID]int // place in entries; guarded by mu
 	entries []entry       // allocated once, so no growth leaves copies of keys; guarded by mu
@@ -55,9 +57,8 @@ func NewKeys(capacity int) *Keys {
 	k := &Keys{seed: maphash.MakeSeed()}
 	rand.Read(k.hashKey[:]) // never fails; see its documentation
 	for i := range k.shards {
-		size := max(1, capacity/shards)
-		k.shards[i].index = make(map[keyID]int, size)
-		k.shards[i].entries = make([]entry, 0, size)
+		k.shards[i].index = map[keyID]int{}
+		k.shards[i].size = max(1, capacity/shards)
 	}
 	return k
 }
@@ -129,6 +130,9 @@ func (k *Keys) put(id keyID, t ticket, key [32]byte) {
 
 // free returns the place of an entry that is not in use, after evicting one if there is none.
 func (s *shard) free() int {
+	if s.entries == nil {
+		s.entries = make([]entry, 0, s.size)
+	}
 	if n := len(s.entries); n < cap(s.entries) {
 		s.entries = s.entries[:n+1]
 		return n

@@ -57,7 +57,7 @@ func Service(h http.Header) string { return scoped(h, 3) }
 // scoped returns an element of the scope.
 func scoped(h http.Header, n int) string {
 	values := h["Authorization"]
-	if len(values) != 1 || len(values[0]) > maxAuthorization {
+	if len(values) != 1 || len(values[0]) > maxAuthorization || !strings.HasPrefix(values[0], algorithm) {
 		return ""
 	}
 	a, err := parseAuthorization(values[0], h)

@@ -1,10 +1,11 @@
 package sigv4
 
 import (
-	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+
+	"github.com/lockstep-kms/lockstep/mac"
 )
 
 // Verify reports whether the signature is that of r, the request it was parsed from, under secret.
@@ -65,7 +66,7 @@ func (s *Signature) sign(canonical, key []byte) [32]byte {
 	toSign = append(toSign, s.scope...)
 	toSign = append(toSign, '\n')
 	toSign = hex.AppendEncode(toSign, sum[:])
-	return mac(key, toSign)
+	return hmacOf(key, toSign)
 }
 
 // contentHash returns 1 if the request has no X-Amz-Content-Sha256 or the right one.
@@ -86,16 +87,14 @@ func contentHash(r *Request, body *[32]byte) int {
 //	HMAC(HMAC(HMAC(HMAC("AWS4"+secret, date), region), service), "aws4_request")
 func derive(secret []byte, id keyID) [32]byte {
 	first := append(append(make([]byte, 0, len(algorithm)+len(secret)), "AWS4"...), secret...)
-	key := mac(first, []byte(id.date))
+	key := hmacOf(first, []byte(id.date))
 	clear(first)
-	key = mac(key[:], []byte(id.region))
-	key = mac(key[:], []byte(id.service))
-	return mac(key[:], []byte(terminator))
+	key = hmacOf(key[:], []byte(id.region))
+	key = hmacOf(key[:], []byte(id.service))
+	return hmacOf(key[:], []byte(terminator))
 }
 
-func mac(key, message []byte) (sum [32]byte) {
-	h := hmac.New(sha256.New, key)
-	h.Write(message)
-	h.Sum(sum[:0])
+func hmacOf(key, message []byte) (sum [32]byte) {
+	mac.Sum(&sum, key, message)
 	return sum
 }

@@ -56,9 +56,11 @@ func fakeNode(t *testing.T, leader *bool) *httptest.Server {
 		}
 		fmt.Fprint(w, `{}`)
 	})
-	mux.HandleFunc("POST /v1/keys/the-key/encrypt-batch", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, `{"results":[`+strings.Repeat(`{},`, 99)+`{"ciphertext":"AA=="}]}`)
-	})
+	for _, path := range []string{"keys/the-key/encrypt-batch", "decrypt-batch", "keys/the-key/generate-data-key-batch"} {
+		mux.HandleFunc("POST /v1/"+path, func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, `{"results":[`+strings.Repeat(`{},`, 99)+`{"ciphertext":"AA=="}]}`)
+		})
+	}
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	return s

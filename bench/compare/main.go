@@ -1,7 +1,8 @@
 // Command compare measures side by side what an encrypt request costs in Lockstep and what the floors
 // of bench/floor cost on the same machine at the same time: echo, minimal, and encrypt on a follower
 // of a three-node cluster with Basic authentication, lease, authorization and audit record; and the same by a user who
-// signs with SigV4, under a key policy of 10 statements. "batch" is 100 items with one context, "contexts" 100 with one each.
+// signs with SigV4, under a key policy of 10 statements. "batch" is 100 items with one context, "contexts" 100 with one each;
+// "decrypts" and "data keys" are the other two batches, with one context.
 //
 // It builds the programs, starts the floor and 'lockstep dev' as processes of their own, and lets
 // bench/load, another process, load one server after the other for several rounds whose order
@@ -96,8 +97,15 @@ func run(ctx context.Context, dir string, o options) error {
 			body: `{"KeyId":"` + s.key + `","Plaintext":"` + plaintext + `","EncryptionContext":{"purpose":"bench"}}`},
 		{name: "batch", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(1)},
 		{name: "contexts", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(100)},
+		{name: "decrypts", url: s.follower.URL + "/v1/decrypt-batch", pid: s.follower.PID, credential: &root, body: s.decrypts},
+		{name: "data keys", url: s.follower.URL + "/v1/keys/" + s.key + "/generate-data-key-batch", pid: s.follower.PID, credential: &root, body: dataKeys},
 	}, func(t target) (measurement, error) { return load(ctx, dir, o, t) })
 }
+
+var dataKeys = repeated(`{"key_spec":"AES_256",` + encryptionContext + `}`)
+
+// repeated is a batch that has one item 100 times.
+func repeated(item string) string { return `{"items":[` + strings.Repeat(item+",", 99) + item + `]}` }
 
 // batchOf is a batch of 100 items with so many different encryption contexts.
 func batchOf(contexts int) string {
@@ -120,6 +128,7 @@ type setting struct {
 	cluster  *lab.Cluster
 	follower lab.Node
 	key      string // id of a key made for this run
+	decrypts string // a batch of its ciphertexts
 
 	guarded string         // id of a key with a policy of 10 statements
 	user    lab.Credential // of a user whom that policy lets encrypt
@@ -155,12 +164,17 @@ func prepare(ctx context.Context, c *lab.Cluster) (*setting, error) {
 	if decrypted.Plaintext != plaintext {
 		return nil, errors.New("what the follower encrypted came back changed from another node")
 	}
-	var batch struct{ Results []struct{ Ciphertext string } } // its status says nothing of its items
-	if err := c.Call(ctx, http.MethodPost, s.follower.URL+"/v1/keys/"+s.key+"/encrypt-batch", batchOf(100), &batch); err != nil {
-		return nil, err
-	}
-	if len(batch.Results) != 100 || batch.Results[99].Ciphertext == "" {
-		return nil, errors.New("a batch was not encrypted to its end")
+	s.decrypts = repeated(`{"ciphertext":"` + encrypted.Ciphertext + `",` + encryptionContext + `}`)
+	for path, items := range map[string]string{"keys/" + s.key + "/encrypt-batch": batchOf(100), "decrypt-batch": s.decrypts, "keys/" + s.key + "/generate-data-key-batch": dataKeys} {
+		var batch struct {
+			Results []struct{ Ciphertext, Plaintext string }
+		} // its status says nothing of its items
+		if err := c.Call(ctx, http.MethodPost, s.follower.URL+"/v1/"+path, items, &batch); err != nil {
+			return nil, err
+		}
+		if len(batch.Results) != 100 || batch.Results[99].Ciphertext+batch.Results[99].Plaintext == "" {
+			return nil, fmt.Errorf("%s was not served to its end", path)
+		}
 	}
 	return s, s.guard(ctx)
 }

@@ -36,9 +36,11 @@ type Cluster struct {
 	env      map[string]string
 	envFile  string
 	dev      *Process   // nil when another process runs the cluster
-	servers  []*Process // the nodes after LoseDisks
-	program  string     // lockstep
-	kept     string     // the data folder
+	servers  []*Process // the nodes after LoseDisks or Move
+	hosts    []Host     // of the nodes after Move
+	client   http.Client
+	program  string // lockstep
+	kept     string // the data folder
 	basePort int
 }
 
@@ -178,7 +180,7 @@ func parseEnv(text string) map[string]string {
 
 // Close stops the cluster if StartDev started it.
 func (c *Cluster) Close() {
-	for _, p := range c.servers {
+	for _, p := range slices.Backward(c.servers) { // voters last: a node that stops still has something to write
 		p.Stop()
 	}
 	if c.dev != nil {
@@ -200,6 +202,8 @@ func (c *Cluster) Shares() []string { return strings.Split(c.env["LOCKSTEP_UNSEA
 // Health is what a node says of itself.
 type Health struct {
 	Leader       bool   `json:"leader"`
+	Initialized  bool   `json:"initialized"`
+	Sealed       bool   `json:"sealed"`
 	Serves       bool   `json:"can_serve_crypto"`
 	Writes       bool   `json:"can_write"`
 	Reason       string `json:"reason"`
@@ -275,6 +279,12 @@ func (c *Cluster) Kill(i int) error { return syscall.Kill(c.Nodes[i].PID, syscal
 
 // Restart starts a node that was killed; it is unsealed and serves when Restart returns.
 func (c *Cluster) Restart(ctx context.Context, i int) error {
+	if c.hosts != nil {
+		if err := c.startOnHost(ctx, i); err != nil {
+			return err
+		}
+		return c.unseal(ctx, i)
+	}
 	cmd := exec.CommandContext(ctx, c.program, "dev", "restart", strconv.Itoa(i), "--base-port", strconv.Itoa(c.basePort))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("lockstep dev restart %d: %w: %s", i, err, bytes.TrimSpace(out))
@@ -303,7 +313,7 @@ func (c *Cluster) Call(ctx context.Context, method, url, body string, answer any
 		return err
 	}
 	r.SetBasicAuth(c.Root().ID, c.Root().Secret)
-	got, err := http.DefaultClient.Do(r)
+	got, err := c.client.Do(r)
 	if err != nil {
 		return err
 	}

@@ -43,12 +43,19 @@ func Start(ctx context.Context, name string, args ...string) (*Process, error) {
 
 // startWith is Start with NAME=value lines beside this process's environment.
 func startWith(ctx context.Context, env []string, name string, args ...string) (*Process, error) {
+	return startBy(ctx, func(cmd *exec.Cmd) error {
+		cmd.Env = append(os.Environ(), env...)
+		return cmd.Start()
+	}, name, args...)
+}
+
+// startBy is Start with something in the place of exec.Cmd.Start.
+func startBy(ctx context.Context, start func(*exec.Cmd) error, name string, args ...string) (*Process, error) {
 	p := &Process{cmd: exec.CommandContext(ctx, name, args...), done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), env...)
 	p.cmd.Stderr = os.Stderr
 	p.cmd.Cancel = p.interrupt
 	p.cmd.WaitDelay = stopLimit
-	if err := p.cmd.Start(); err != nil {
+	if err := start(p.cmd); err != nil {
 		return nil, err
 	}
 	go func() {

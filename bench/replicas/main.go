@@ -1,4 +1,5 @@
-// Command replicas measures what more nodes cost: clusters of three voters and ever more replicas, all on this machine's loopback.
+// Command replicas measures what more nodes cost: clusters of three voters and ever more replicas, each node in a network namespace
+// of its own. It needs root on Linux, iproute2 and nftables.
 //
 //	go run ./bench/replicas
 //	go run ./bench/replicas -nodes 3 -idle 1m
@@ -16,9 +17,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/integration/netns"
 )
 
 const changes = 200 // for each figure
@@ -54,11 +57,23 @@ type subject struct {
 }
 
 func measure(ctx context.Context, o lab.DevOptions, idle time.Duration) error {
+	network, err := netns.New(3 + o.Replicas)
+	if err != nil {
+		return err
+	}
+	defer network.Close()
+	var hosts []lab.Host
+	for _, h := range network.Hosts {
+		hosts = append(hosts, lab.Host{IP: h.IP.String(), Start: h.Start, Dial: h.Dial})
+	}
 	c, err := lab.StartDev(ctx, o)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	if err := c.Move(ctx, hosts); err != nil {
+		return err
+	}
 	at, err := c.Leader(ctx)
 	if err != nil {
 		return err
@@ -140,23 +155,24 @@ func (s subject) join(ctx context.Context, kept string) error {
 	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
 		return err
 	}
-	address, request, err := lab.NewRequest(s.leader.URL+"/v1/keys", "{}", s.Root().Header())
-	if err != nil {
-		return err
-	}
-	var loaded *lab.Result
+	var made, failed int
+	var joined atomic.Bool
 	var loading sync.WaitGroup
 	loading.Go(func() {
-		loaded, err = lab.Load{Address: address, Request: request, Status: http.StatusCreated, Connections: 1, Duration: 8 * time.Second}.Run()
+		for ; !joined.Load(); made++ {
+			if s.create("none")(ctx) != nil {
+				failed++
+			}
+		}
 	})
 	begun := time.Now()
-	joined := s.Restart(ctx, i)
+	err := s.Restart(ctx, i)
 	took := time.Since(begun)
-	loading.Wait()
-	if err := errors.Join(joined, err); err != nil {
+	joined.Store(true)
+	if loading.Wait(); err != nil {
 		return err
 	}
-	fmt.Printf("  an empty replica serves after %.1f s, beside %.0f changes a second, of which %d failed\n", took.Seconds(), loaded.PerSecond, loaded.Failed)
+	fmt.Printf("  an empty replica serves after %.1f s, beside %d changes, of which %d failed\n", took.Seconds(), made, failed)
 	return nil
 }
 

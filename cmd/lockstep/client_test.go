@@ -85,7 +85,23 @@ func (n *node) Do(_ context.Context, c *gate.Call) (*gate.Result, error) {
 	if c.Operation == kms.OpListKeys && c.Request.(*kms.ListRequest).Marker != "" {
 		answer = &kms.ListKeysAnswer{Keys: []kms.KeyEntry{{KeyID: "second-page", ARN: "arn2"}}}
 	}
-	return &gate.Result{Answer: answer, Epoch: 1, Index: 1, Awaiting: n.awaiting}, nil
+	return &gate.Result{Answer: wipeable(answer), Epoch: 1, Index: 1, Awaiting: n.awaiting}, nil
+}
+
+// wipeable copies an answer with its secrets, which the door wipes.
+func wipeable(answer any) any {
+	from := reflect.Indirect(reflect.ValueOf(answer))
+	if from.Kind() != reflect.Struct {
+		return answer
+	}
+	to := reflect.New(from.Type())
+	to.Elem().Set(from)
+	for _, field := range to.Elem().Fields() {
+		if field.Type() == reflect.TypeFor[kms.Sensitive]() {
+			field.SetBytes(bytes.Clone(field.Bytes()))
+		}
+	}
+	return to.Interface()
 }
 
 var (

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-kms/lockstep/platform"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
@@ -21,6 +22,9 @@ import (
 // few keys, and without ballast the collector ran dozens of times a second under load, for a seventh of
 // all CPU time.
 const ballastSize = 32 << 20
+
+// hugeHeap is how much of the heap is to lie in huge pages. With small ones, page faults take a twelfth of the time of a creation.
+const hugeHeap = 1 << 30
 
 func newServerCommand() *cobra.Command {
 	var path string
@@ -81,6 +85,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		defer signal.Stop(hangups)
 		ballast := make([]byte, ballastSize)
 		defer runtime.KeepAlive(ballast)
+		platform.HugeHeap(hugeHeap) // after the ballast, which would be cleared, and so touched, in memory that was used before
 		s, err := server.New(cfg, server.Seams{Version: version})
 		if err != nil {
 			return err

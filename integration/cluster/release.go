@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,37 +15,54 @@ import (
 // Release1 is the commit of release 1, whose formats and outside every later release keeps.
 const Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
 
-// Release builds the product as it was at a commit of this repository's history and returns its path. What was built is kept
-// in the user's cache directory under the commit, for later runs. Without that history the test is skipped, and fails in CI.
+// ErrNoHistory says that an earlier release cannot be built from this copy of the source.
+var ErrNoHistory = errors.New("the source of an earlier release is missing")
+
+// Release is BuildRelease for a test. Without the history the test is skipped, and fails in CI.
 func Release(tb testing.TB, commit string) string {
 	tb.Helper()
-	cache, err := os.UserCacheDir()
+	path, err := BuildRelease(released.Source(tb), commit)
+	if errors.Is(err, ErrNoHistory) && os.Getenv("CI") == "" {
+		tb.Skip(err)
+	}
 	must(tb, err)
+	return path
+}
+
+// BuildRelease builds the product as it was at a commit of the repository in root and returns its path. What was built is kept
+// in the user's cache directory under the commit, for later runs.
+func BuildRelease(root, commit string) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
 	dir := filepath.Join(cache, "lockstep-releases", commit)
 	path := filepath.Join(dir, "lockstep")
 	if _, err := os.Stat(path); err == nil {
-		return path
+		return path, nil
 	}
-	must(tb, os.MkdirAll(dir, 0o700))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
 	source, err := os.MkdirTemp(dir, "source-")
-	must(tb, err)
+	if err != nil {
+		return "", err
+	}
 	defer os.RemoveAll(source)
-	if err := checkout(released.Source(tb), commit, source); err != nil {
-		if os.Getenv("CI") != "" {
-			tb.Fatal(err)
-		}
-		tb.Skip(err)
+	if err := checkout(root, commit, source); err != nil {
+		return "", fmt.Errorf("%w: %w", ErrNoHistory, err)
 	}
 	built := filepath.Join(source, "lockstep.built")
-	must(tb, run(source, "go", "build", "-ldflags", "-X main.version="+commit[:12], "-o", built, "./cmd/lockstep"))
-	must(tb, os.Rename(built, path)) // whole or not at all: other test processes may look for it
-	return path
+	if err := run(source, "go", "build", "-ldflags", "-X main.version="+commit[:12], "-o", built, "./cmd/lockstep"); err != nil {
+		return "", err
+	}
+	return path, os.Rename(built, path) // whole or not at all: other test processes may look for it
 }
 
 // checkout puts the files of a commit of the repository in root into the empty directory to.
 func checkout(root, commit, to string) error {
 	if err := run(root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
-		return fmt.Errorf("this test runs an earlier release, and its commit %s is not in the history here: "+
+		return fmt.Errorf("commit %s is not in the history here: "+
 			"use a clone with the whole history ('git fetch --unshallow' makes one of a shallow clone): %w", commit, err)
 	}
 	if err := run(root, "git", "clone", "--quiet", "--shared", "--no-checkout", ".", to); err != nil {

@@ -27,7 +27,7 @@ type Catalog struct {
 
 	session atomic.Pointer[session] // nil while sealed; written under life
 
-	life   sync.Mutex         // one Unseal or Seal at a time
+	life   chan struct{}      // full during an Unseal or Seal; no mutex, since a Seal waits for a timer
 	cancel context.CancelFunc // guarded by life: ends the follower
 	ended  chan struct{}      // guarded by life: closed when it ended
 	feed   *fsm.Feed          // guarded by life
@@ -41,15 +41,15 @@ func New(f *fsm.FSM, partition string, logger *slog.Logger) *Catalog {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	return &Catalog{fsm: f, partition: partition, log: logger, waiters: map[*waiter]struct{}{}}
+	return &Catalog{fsm: f, partition: partition, log: logger, life: make(chan struct{}, 1), waiters: map[*waiter]struct{}{}}
 }
 
 // Unseal opens everything there is and follows the state machine from then on. The catalog owns the
 // barrier from the call on and wipes it at Seal, when it is unsealed already, or when Unseal fails:
 // with ctx's error or with what stopped the state machine.
 func (c *Catalog) Unseal(ctx context.Context, b *seal.Barrier) error {
-	c.life.Lock()
-	defer c.life.Unlock()
+	c.life <- struct{}{}
+	defer func() { <-c.life }()
 	if c.session.Load() != nil {
 		b.Wipe()
 		return nil
@@ -136,8 +136,8 @@ func (c *Catalog) advance(s *session, b *builder, batch fsm.Batch) (*builder, er
 func (c *Catalog) Seal() { c.sealWithin(drainTime) }
 
 func (c *Catalog) sealWithin(limit time.Duration) {
-	c.life.Lock()
-	defer c.life.Unlock()
+	c.life <- struct{}{}
+	defer func() { <-c.life }()
 	s := c.session.Load()
 	if s == nil {
 		return

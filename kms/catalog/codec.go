@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/catalog/short"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/secret"
 )
@@ -29,7 +30,7 @@ type Material struct {
 }
 
 // codec is how record bodies become bytes: CBOR with integer keys (RFC 8949, core deterministic
-// encoding), read strictly.
+// encoding), read strictly. Most keys have a form of their own, see package short.
 type codec struct {
 	enc cbor.UserBufferEncMode // into buffers of ours: the library's own are pooled and never wiped
 	dec cbor.DecMode
@@ -100,6 +101,9 @@ func newBody(kind fsm.Kind) (any, bool) {
 
 // decode reads the plaintext of a record of the kind.
 func (c codec) decode(kind fsm.Kind, plain []byte) (any, error) {
+	if kind == fsm.KindKey && short.Is(plain) {
+		return short.Decode(plain)
+	}
 	body, known := newBody(kind)
 	if !known {
 		return nil, fmt.Errorf("no %v is readable in this release", kind)
@@ -192,8 +196,13 @@ func Write(b *seal.Barrier, ref fsm.Ref, revision uint64, body any, scopes ...fs
 	if err != nil {
 		return fsm.Write{}, err
 	}
+	return sealed(b, ref, revision, plain, scopes)
+}
+
+// sealed makes the write of a plaintext, which it wipes.
+func sealed(b *seal.Barrier, ref fsm.Ref, revision uint64, plain []byte, scopes []fsm.ScopeID) (w fsm.Write, err error) {
 	defer secret.Wipe(plain)
-	w := fsm.Write{Kind: ref.Kind, ID: ref.ID, Revision: revision, Scopes: scopes}
+	w = fsm.Write{Kind: ref.Kind, ID: ref.ID, Revision: revision, Scopes: scopes}
 	w.Body, w.Term, err = b.Seal(uint8(ref.Kind), string(ref.ID), revision, plain)
 	return w, err
 }

@@ -2,13 +2,13 @@ package catalog
 
 import (
 	"encoding/hex"
-	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/catalog/short"
 )
 
 // packedKey is a key as the trees hold it. Most keys of a large cluster are idle, and most of what a Key says is empty or the same for all of
@@ -58,30 +58,14 @@ func (p *packedKey) pack(k *kms.Key, raw [16]byte) {
 		labels = append(labels, " ", name, "=", value)
 	}
 	p.labels, p.described = strings.Join(labels, ""), len(k.Description)
-	if !packable(k) {
+	if !short.Ordinary(k) {
 		whole := p.entry(*k, raw)
 		whole.Materials = slices.Clip(whole.Materials) // who appends gets a copy
 		p.whole.Store(whole)
 		return
 	}
 	p.created, p.tags, p.rotation = k.Created, k.Tags, k.Rotation
-	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // packable has checked it
-}
-
-// packable reports whether unpack would give all of k back. It names what is packed and wants the rest to be empty, so a field that is added
-// to keys is never lost.
-func packable(k *kms.Key) bool {
-	if len(k.Materials) != 1 || kms.IsMultiRegionID(k.ID) {
-		return false
-	}
-	m := k.Materials[0]
-	if len(m.ID) != 64 || strings.TrimLeft(m.ID, "0123456789abcdef") != "" || m != (kms.Material{Version: 1, ID: m.ID, Created: k.Created}) {
-		return false
-	}
-	rest := *k
-	rest.Schema, rest.Scope, rest.ID, rest.State, rest.Spec, rest.Usage, rest.Origin = k.Schema-schema, kms.Scope{}, "", "", "", "", ""
-	rest.Description, rest.Tags, rest.Created, rest.Materials, rest.DefaultPolicy, rest.Rotation = "", nil, 0, nil, false, nil
-	return reflect.ValueOf(&rest).Elem().IsZero()
+	_, _ = hex.Decode(p.material[:], []byte(k.Materials[0].ID)) // Ordinary has checked it
 }
 
 func (p *packedKey) unpack(raw [16]byte) *Key {

@@ -2,8 +2,8 @@ package catalog
 
 import (
 	"iter"
-	"runtime"
 
+	"github.com/lockstep-kms/lockstep/ahead"
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -54,26 +54,22 @@ func only(state *fsm.View, refs []fsm.Ref) iter.Seq[found] {
 
 // take opens records and puts them into the trees, in order. When they are many, other cores open the next ones meanwhile. The error is CodeSealed.
 func (b *builder) take(state *fsm.View, all iter.Seq[found]) error {
-	var part []found
-	var ahead []chan []found // parts that are being opened, oldest first
-	for f := range all {
-		if part = append(part, f); len(part) < readAtOnce {
-			continue
-		}
-		opened := make(chan []found, 1)
-		go func(part []found) { opened <- b.openAll(state, part) }(part)
-		if part, ahead = nil, append(ahead, opened); len(ahead) > 2*runtime.GOMAXPROCS(0) {
-			oldest := <-ahead[0]
-			if err := b.putAll(oldest); err != nil {
-				return err
+	var part, spare []found
+	full := func(yield func([]found) bool) {
+		for f := range all {
+			if part = append(part, f); len(part) == readAtOnce {
+				if !yield(part) {
+					return
+				}
+				part, spare = spare, nil
 			}
-			part, ahead = oldest[:0], ahead[1:]
 		}
 	}
-	for _, opened := range ahead {
-		if err := b.putAll(<-opened); err != nil {
+	for opened := range ahead.Map(full, func(part []found) []found { return b.openAll(state, part) }) {
+		if err := b.putAll(opened); err != nil {
 			return err
 		}
+		spare = opened[:0]
 	}
 	return b.putAll(b.openAll(state, part))
 }

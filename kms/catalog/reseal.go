@@ -6,12 +6,12 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/seal"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // Resealed is a part of the records that are still sealed under keyring terms which a rekey has replaced, sealed anew.
 type Resealed struct {
-	Writes []fsm.Write // refused when somebody has written one of the records since the view, see fsm.View.NextRevision
+	Writes []fsm.Write
+	Guards []fsm.Guard // that nobody has written one of the records since the view
 	Broken []fsm.Ref   // these do not open, and stay as they are
 	Next   fsm.Ref     // what comes after the part; the zero Ref when nothing does
 }
@@ -34,7 +34,7 @@ func (v *View) Reseal(from fsm.Ref, most, bytes int) (all Resealed, err error) {
 			all.Broken, err = append(all.Broken, ref), nil
 			return true
 		}
-		all.Writes = append(all.Writes, w)
+		all.Writes, all.Guards = append(all.Writes, w), append(all.Guards, v.Guard(ref))
 		size += len(w.Body)
 		return true
 	})
@@ -55,10 +55,7 @@ func (v *View) reseal(ref fsm.Ref, r fsm.Record) (fsm.Write, error) {
 	if err != nil {
 		return fsm.Write{}, err
 	}
-	defer secret.Wipe(plain)
-	w := fsm.Write{Kind: ref.Kind, ID: ref.ID, Revision: v.state.NextRevision(ref.Kind, ref.ID), Scopes: r.Scopes}
-	w.Body, w.Term, err = b.Seal(uint8(ref.Kind), string(ref.ID), w.Revision, plain)
-	return w, err
+	return sealed(b, ref, v.state.NextRevision(ref.Kind, ref.ID), plain, r.Scopes)
 }
 
 // SealedRecords returns how many live records are sealed, and how many of them under keyring terms which a rekey has replaced.

@@ -82,6 +82,14 @@ func (h Hold) Err() error {
 	return nil
 }
 
+// Sealing returns CodeSealed once sealing has begun: from then on the view stands still.
+func (h Hold) Sealing() error {
+	if h.session.closed.Load() {
+		return errSealed()
+	}
+	return nil
+}
+
 // Release ends the hold. It is called once.
 func (h Hold) Release() {
 	if h.session.held.Add(-1) == 0 && h.session.closed.Load() {

@@ -10,6 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/catalog/short"
+	"github.com/lockstep-kms/lockstep/level"
 )
 
 // ErrNotFound says that a view holds no such object.
@@ -310,7 +312,13 @@ func Absent(ref fsm.Ref) fsm.Guard { return fsm.Guard{Kind: ref.Kind, ID: ref.ID
 // Put makes the write of a record, sealed at a revision above every one that the view can know of.
 // body is a pointer to the record type of ref's kind.
 func (v *View) Put(ref fsm.Ref, body any, scopes ...fsm.ScopeID) (fsm.Write, error) {
-	return Write(v.session.barrier, ref, v.state.NextRevision(ref.Kind, ref.ID), body, scopes...)
+	revision := v.state.NextRevision(ref.Kind, ref.ID)
+	if k, isKey := body.(*kms.Key); isKey && level.Taken(v.state, level.ShortKeys) {
+		if plain, fits := short.Encode(k); fits {
+			return sealed(v.session.barrier, ref, revision, plain, scopes)
+		}
+	}
+	return Write(v.session.barrier, ref, revision, body, scopes...)
 }
 
 // Delete makes the write that leaves a tombstone. It holds the last body: that is how the catalog

@@ -73,7 +73,7 @@ func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.R
 		if part, err = r.View.Reseal(from, resealRecords, resealBytes); err != nil || len(part.Writes) == 0 {
 			return nil, err
 		}
-		return &gate.Change{Event: "records.resealed", Writes: part.Writes}, nil
+		return &gate.Change{Event: "records.resealed", Writes: part.Writes, Guards: part.Guards}, nil
 	})
 	return part, err
 }

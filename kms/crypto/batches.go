@@ -154,15 +154,15 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 	if err != nil {
 		context = nil // too long for a record
 	}
-	id := pairID{key, string(canonical)}
-	if malformed = cmp.Or(malformed, err); malformed == nil && b.decided[id] != nil {
-		return b.decided[id]
+	malformed = cmp.Or(malformed, err)
+	if p := b.decided[pairID{key, string(canonical)}]; p != nil && malformed == nil {
+		return p
 	}
 	p := &pairing{context: context, refusal: malformed, malformed: malformed != nil}
 	if b.all = append(b.all, p); p.malformed {
 		return p
 	}
-	b.decided[id] = p
+	b.decided[pairID{key, string(canonical)}] = p
 	if more, err := b.r.Another(); !more {
 		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The policies take too much work for so many keys and contexts in one batch: send this item in another.")))
 		return p

@@ -117,6 +117,9 @@ func ready(r *gate.Request, k *catalog.Key) error {
 		r.Used[r.UsedKeys] = k
 		r.UsedKeys++
 	}
+	if k.Spec != kms.SymmetricDefault && k.Usage != kms.GenerateVerifyMac {
+		return r.TakeTurn()
+	}
 	return nil
 }
 
@@ -238,7 +241,7 @@ func takePlaintext(r *gate.Request, m *check.Member, v reflect.Value) error {
 
 func takeContext(r *gate.Request, m *check.Member, v reflect.Value) error {
 	context := v.Interface().(map[string]string)
-	if _, err := material.CanonicalContext(context); err != nil {
+	if err := material.CheckContext(context); err != nil {
 		return err // and no record: what is too long is no parameter
 	}
 	r.NoteMap(m.Name, context)

@@ -43,6 +43,9 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		case fsm.Applied, fsm.Repeated:
 			return true, nil
 		case fsm.Conflict, fsm.Stale:
+			if err := r.Hold.Sealing(); err != nil {
+				return false, err
+			}
 		default:
 			return false, refused(outcome)
 		}
@@ -57,7 +60,7 @@ func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, de
 		Time: r.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region, SourceIP: systemSource, UserAgent: systemSource,
 		Identity: audit.Identity{Type: "Service", PrincipalID: r.Node, AccountID: s.Account}, Recipient: s.Account,
 		Service: true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
-		Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.served.Request.Trace.String(),
+		Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
 	}
 	if p := r.Principal; p != nil { // who caused it
 		rec.Identity = identityOf(p, r.started)

@@ -102,7 +102,7 @@ func (r *Request) change(ctx context.Context) (any, error) {
 		case fsm.Applied, fsm.Repeated:
 			r.index, r.applied = outcome.Index, true
 			if outcome.Status == fsm.Repeated && r.Call.IdempotencyKey != "" {
-				return r.repeat(ctx, outcome.Refs)
+				return r.repeat(ctx, outcome.Refs, len(txn.Writes) > 0)
 			}
 			return answer, nil // also if this very transaction had been applied before
 		case fsm.Full:
@@ -112,6 +112,9 @@ func (r *Request) change(ctx context.Context) (any, error) {
 			}
 			r.brief = true
 		case fsm.Conflict, fsm.Stale:
+			if err := r.Hold.Sealing(); err != nil {
+				return nil, err
+			}
 			met = true
 			r.Logger.DebugContext(ctx, "a change is decided again", "operation", r.Op.Name, "conflict", outcome.Detail)
 		default:
@@ -127,12 +130,15 @@ func errContended() error {
 
 // repeat answers a request whose idempotency key was used before, from the records that the first request wrote. No transaction
 // guards the caller's rights now, and the outcome may come from this node's own memory. So it is confirmed, authenticated and
-// authorized like a read.
-func (r *Request) repeat(ctx context.Context, refs []fsm.Ref) (any, error) {
-	if err := r.confirm(ctx); err != nil {
-		return nil, err
+// authorized like a read. If this call has sent the writes, it may itself be the first one, proposed twice.
+func (r *Request) repeat(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
+	if err = r.confirm(ctx); err == nil {
+		answer, err = r.Attempt(func(r *Request) (any, error) { return r.use.replay(r, &Records{r, refs}) })
 	}
-	return r.Attempt(func(r *Request) (any, error) { return r.use.replay(r, &Records{r, refs}) })
+	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable { // which would say that nothing was changed
+		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot answer for the change now. Repeat the request with the same idempotency key.").WithCause(err)
+	}
+	return answer, err
 }
 
 // refused is what an outcome that did not apply means for the caller.

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"log/slog"
 	"reflect"
+	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
@@ -29,6 +31,7 @@ type Gate struct {
 	Config
 	*Table
 	heavy *turns.Queue
+	cores *turns.Cores
 	lanes *turns.Lanes // order changes that conflicted
 	told  *refusalLines
 }
@@ -54,15 +57,16 @@ func New(c Config, t *Table) *Gate {
 		c.Observer = unobserved{}
 	}
 	t.read()
-	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), lanes: turns.NewLanes(), told: newRefusalLines(c.Now)}
+	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), cores: turns.NewCores(runtime.GOMAXPROCS(0)), lanes: turns.NewLanes(), told: newRefusalLines(c.Now)}
 }
 
 // Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit record.
 // Errors are *kms.Error. With an error, Result says which state the decision was made on; it is nil if there was none.
 func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
-	r := &Request{Gate: s, Call: c, Op: c.Operation.For(c.Request), started: s.Now()}
-	r.served = trace.Context{Context: ctx, Request: trace.Request{ID: c.RequestID, Trace: trace.From(ctx).Trace}}
-	ctx = &r.served
+	r := requests.Get().(*Request)
+	r.Gate, r.Call, r.Op, r.started = s, c, c.Operation.For(c.Request), s.Now()
+	r.traced = trace.From(ctx).Trace
+	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: r.traced})
 	r.Ctx = ctx
 	r.Parameters = r.noted[:0]
 	if r.use = s.Uses[r.Op]; r.use == nil {
@@ -78,8 +82,15 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	result, err := s.do(ctx, r)
 	ended = true
 	r.observe(err)
+	if r.Op.Crypto && err == nil { // other operations may leave a goroutine behind that has r
+		*r = Request{}
+		requests.Put(r)
+	}
 	return result, err
 }
+
+// requests has empty ones. They were a third of the memory that an encryption allocates.
+var requests = sync.Pool{New: func() any { return new(Request) }}
 
 func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	if region := cmp.Or(r.Call.Region, s.Regions[0]); slices.Contains(s.Regions, region) {

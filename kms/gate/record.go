@@ -38,7 +38,7 @@ func (r *Request) audit(answer any, err error) error {
 		Epoch:     r.epoch,
 		Index:     r.index,
 		Door:      r.Call.Door,
-		TraceID:   r.served.Request.Trace.String(),
+		TraceID:   r.traced.String(),
 	}
 	if len(r.Parameters) > 0 {
 		rec.Parameters = r.Parameters
@@ -95,7 +95,7 @@ const eventWithheld = "AnswerWithheld"
 // was done, and a call has one.
 func (r *Request) withheld(err error) error {
 	return r.Audit.Append(&audit.Record{Time: r.Now(), Source: systemSource, Name: eventWithheld, Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.Node}, Recipient: r.Scope.Account, Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.served.Request.Trace.String(),
+		Identity: audit.Identity{Type: "Service", PrincipalID: r.Node}, Recipient: r.Scope.Account, Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
 		Details: audit.Texts("eventID", kms.UUID(r.eventID), "requestID", r.Call.RequestID, "eventName", r.Op.Name, "errorCode", string(kms.CodeOf(err)))})
 }
 

@@ -19,8 +19,8 @@ import (
 // Request is one call while it is served. It belongs to the goroutine of Do.
 type Request struct {
 	*Gate
-	Ctx     context.Context // the context of Do, which is &served
-	served  trace.Context   // makes log lines name the request
+	Ctx     context.Context // the context of Do; log lines name the request by it
+	traced  trace.ID
 	Call    *Call
 	Op      *kms.Operation
 	use     *Use
@@ -58,12 +58,14 @@ type Decision struct {
 	unconfirmed error         // why the view could not be confirmed, see OfItem
 	leased      bool          // the answer relies on the lease, not on a confirmed view
 
-	Work   policy.Work   // how much work decisions may still take
-	looped policy.Work   // how much earlier ones took, see Another
-	query  auth.Query    // of the latest decision on a key
-	Facts  Facts         // of the latest decision
-	Effect policy.Effect // of the latest decision
-	room   [2]keptValues // memory for Facts.kept, as long as they fit
+	Work      policy.Work   // how much work decisions may still take
+	looped    policy.Work   // how much earlier ones took, see Another
+	turn      func()        // gives back the turn, see TakeTurn
+	overtaken bool          // the view is no longer the latest after the wait for the turn
+	query     auth.Query    // of the latest decision on a key
+	Facts     Facts         // of the latest decision
+	Effect    policy.Effect // of the latest decision
+	room      [2]keptValues // memory for Facts.kept, as long as they fit
 
 	Guarding bool             // keep the records that authorize the request: its transaction guards them
 	reads    []auth.Decision  // of a change: the decisions that authorized it
@@ -105,6 +107,7 @@ func Once[T any](r *Request, find func() (T, error)) (T, error) {
 
 // Release lets go of the catalog, which cannot be sealed while a request holds it. It may be called more than once.
 func (r *Request) Release() {
+	r.endTurn()
 	if r.held {
 		r.held = false
 		r.Hold.Release()
@@ -202,6 +205,9 @@ func (r *Request) confirm(ctx context.Context) error {
 	if err := r.Replica.Confirm(ctx); err != nil {
 		return err
 	}
+	if err := r.Hold.Sealing(); err != nil { // a sealed node confirms its records, not this view
+		return err
+	}
 	r.look()
 	r.confirmed = true
 	return nil
@@ -276,7 +282,15 @@ func (r *Request) Attempt(verdict func(*Request) (any, error)) (any, error) {
 	if r.malformed != nil {
 		return nil, r.malformed
 	}
-	return verdict(r)
+	defer r.endTurn()
+	answer, err := verdict(r)
+	if !r.overtaken {
+		return answer, err
+	}
+	WipeAnswer(answer)
+	r.overtaken = false
+	r.look()
+	return r.Attempt(verdict) // which has the turn already
 }
 
 // authenticate finds out who calls. A web identity has no name here until the operation has verified the token in the request.

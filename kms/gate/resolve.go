@@ -216,7 +216,10 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 	}
 	f.kept = r.room[:0]
 	r.Facts, q.Context, q.Work = f, &r.Facts, &r.Work
-	d := auth.Decide(q)
+	d, err := r.evaluate(q)
+	if err != nil {
+		return err
+	}
 	r.Effect = d.Effect
 	if r.Facts.Err != nil { // a condition key could not be read
 		return r.Facts.Err

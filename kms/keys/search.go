@@ -45,6 +45,9 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.TakeTurn(); err != nil {
+		return nil, err
+	}
 	s, decided := newSearch(r, q.Query), 0
 	answer := &kms.SearchKeysAnswer{Keys: []kms.FoundKey{}}
 	cut := func() (_ any, err error) {

@@ -66,3 +66,9 @@ func appendString(dst []byte, s string) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(s)))
 	return append(dst, s...)
 }
+
+// CheckContext returns the error that CanonicalContext would.
+func CheckContext(context map[string]string) error {
+	_, err := contextSize(context)
+	return err
+}

@@ -3,6 +3,7 @@ package service_test
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 	item := func(text string, context map[string]string) kms.EncryptItem {
 		return kms.EncryptItem{Plaintext: []byte(text), EncryptionContext: context}
 	}
-	before := len(w.Records())
+	before := w.Recorded()
 	made := batchOn(t, w.Node, shop, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
 		item("one", a), item("two", b), item("", a), item("four", a), item("five", map[string]string{"k": strings.Repeat("v", 9000)}),
 	}}, "", kms.CodeAccessDenied, kms.CodeValidation, "", kms.CodeValidation)
@@ -89,7 +90,7 @@ func TestBatchHasARecordForEachKey(t *testing.T) {
 	}
 	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.bob, foreign, "p", nil)}, kms.DecryptItem{CiphertextBlob: []byte("nonsense")})
 	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: keys[2]})
-	before := len(w.Records())
+	before := w.Recorded()
 	batchOn(t, w.Node, w.alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeInvalidCiphertext)
 	records := w.Records()[before:]
 	if all := textOfRecord(records); len(records) != 4 || strings.Contains(all, foreign) || strings.Count(all, "keyUnknown") != 2 {
@@ -151,6 +152,46 @@ func TestBatchSeesWhatCameWhileItWaited(t *testing.T) {
 		kms.CodeCannotConfirm, kms.CodeCannotConfirm)
 }
 
+// leaving is the context of a caller who goes away after it was asked for so many times.
+type leaving struct {
+	context.Context
+	stays int
+}
+
+func (l *leaving) Err() error {
+	if l.stays--; l.stays < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestBatchThatEndsHalfwayServesNothing(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.alice)}
+	for i := range 20 {
+		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"row": fmt.Sprint(i)}})
+	}
+	_, err := w.Service.Do(&leaving{t.Context(), 10}, servicetest.Call(w.alice, kms.OpEncrypt, &q))
+	want(t, "a caller who went away", err, kms.CodeUnavailable)
+	records := w.Records()
+	if shown := records[len(records)-1]["requestParameters"].(map[string]any); shown["failed"] != shown["items"] || len(shown["contexts"].([]any)) < 2 {
+		t.Errorf("recorded: %v", shown)
+	}
+}
+
+func TestBatchHasABudgetForItsDecisions(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q, dora := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.alice)}, w.hire(t, "dora", "")
+	w.burden(t, "dora", fullPolicy(hostileValue))
+	for i := range 6 {
+		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"x": longContext["x"][i:], "d": longContext["d"]}})
+	}
+	results := batchOn(t, w.Node, dora, kms.OpEncrypt, &q, slices.Repeat([]kms.Code{kms.CodeLimitExceeded}, 6)...)
+	if last := results[5].Error.Message; !strings.Contains(last, "in one batch") {
+		t.Errorf("the last item was still decided: %s", last)
+	}
+}
+
 func TestBatchOfDataKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	q := kms.GenerateDataKeyBatchRequest{KeyID: w.CreateKey(w.alice), Items: []kms.DataKeyItem{
@@ -184,4 +225,25 @@ func asRouteTakes(rt wire.Route, request any) any {
 		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: ptr(5000)}}}
 	}
 	return nil
+}
+
+// meanwhile is a context that does something when it is asked whether it has ended, as a batch does before it waits for its turn.
+type meanwhile struct {
+	context.Context
+	do func()
+}
+
+func (m meanwhile) Err() error { m.do(); return nil }
+
+func TestRevocationReachesWhoWaitsForATurn(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	q := &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.encrypt(t, w.alice, key, "p", nil)}}}
+	n := w.behind(t)
+	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	result, err := n.Service.Do(meanwhile{t.Context(), func() { _ = n.CatchUp(t.Context()) }}, servicetest.Call(w.alice, kms.OpDecrypt, q))
+	want(t, "the batch", err, "")
+	if e := result.Answer.(*kms.BatchAnswer).Results[0].Error; e == nil || e.Code != kms.CodeKeyDisabled {
+		t.Errorf("the item: %v", e)
+	}
 }

@@ -16,6 +16,7 @@ func TestUsesByDay(t *testing.T) {
 	key := a.CreateKey(c.Root)
 	use := func(nodes ...*servicetest.Node) {
 		for _, n := range nodes {
+			want(t, "catch up", n.CatchUp(t.Context()), "") // or it may not know of the level yet
 			(&world{Node: n}).encrypt(t, c.Root, key, "x", nil)
 			want(t, "write", n.WriteUsage(t.Context()), "")
 		}

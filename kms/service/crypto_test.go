@@ -165,7 +165,7 @@ func TestCryptoAnswers(t *testing.T) {
 		}
 		decrypt(a.CiphertextBlob, nil)
 	}
-	if last := w.Records()[len(w.Records())-2]; last["eventName"] != kms.OpGenerateDataKeyWithoutPlaintext.Name {
+	if last := w.Records()[w.Recorded()-2]; last["eventName"] != kms.OpGenerateDataKeyWithoutPlaintext.Name {
 		t.Errorf("without plaintext it is audited as %v", last["eventName"])
 	}
 }

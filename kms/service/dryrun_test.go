@@ -43,7 +43,7 @@ func TestDryRun(t *testing.T) {
 			}
 			request := rights[op].request(s)
 			asked, _ := dry(request)
-			used, before, index, proposals := usage(), len(w.Records()), w.State().Index(), w.Counts().Proposals
+			used, before, index, proposals := usage(), w.Recorded(), w.State().Index(), w.Counts().Proposals
 			answer, err := w.Do(w.alice, op, asked)
 			want(t, "dry run", err, kms.CodeDryRun)
 			if answer != nil || !strings.HasSuffix(err.Error(), ": The request would have succeeded, but the DryRun option is set.") {

@@ -135,10 +135,10 @@ func TestMalformedIsRefusedAtOnce(t *testing.T) {
 		{"", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "SM2"}, kms.CodeUnsupported, ""},
 		{"", kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "x"}, kms.CodeInvalidAliasName, ""},
 	} {
-		records := len(w.Records())
+		records := w.Recorded()
 		_, err := w.Do(w.alice, row.op, row.request)
 		want(t, row.op.Name, err, row.code)
-		if len(w.Records()) != records+1 {
+		if w.Recorded() != records+1 {
 			t.Errorf("%s: not audited", row.op.Name)
 		}
 	}
@@ -189,7 +189,7 @@ func TestLease(t *testing.T) {
 				}
 				return nil
 			}})
-			records := len(w.Records())
+			records := w.Recorded()
 			answer, err := w.Do(w.alice, op, request)
 			want(t, op.Name, err, kms.CodeNoLease)
 			if answer != nil {
@@ -396,8 +396,8 @@ func TestSealedAndNotInitialized(t *testing.T) {
 		_, err := n.Do(c.Root, op, request)
 		want(t, op.Name, err, kms.CodeSealed)
 	}
-	if len(n.Records()) != len(kms.Operations) {
-		t.Errorf("%d audit records", len(n.Records()))
+	if n.Recorded() != len(kms.Operations) {
+		t.Errorf("%d audit records", n.Recorded())
 	}
 	n.Unseal()
 	_, err := n.Do(c.Root, kms.OpSeal, &kms.SealRequest{})
@@ -526,7 +526,7 @@ func TestConflictIsBounded(t *testing.T) {
 // said, on record, and not when the record cannot be written.
 func TestNotUnderstoodIsRecorded(t *testing.T) {
 	n := newWorld(t, servicetest.Options{})
-	before := len(n.Records())
+	before := n.Recorded()
 	refused := kms.Errorf(kms.CodeInvalidRequest, "The body is not JSON.")
 	c := &gate.Call{Operation: kms.OpEncrypt, RequestID: "r-1", Source: "192.0.2.7", Refused: refused}
 	_, err := n.Service.Do(t.Context(), c)

@@ -142,7 +142,7 @@ func TestForeignCiphertexts(t *testing.T) {
 					t.Errorf("%s: %v, of no key %v", what, pair[0], pair[1])
 				}
 			}
-			for _, r := range n.Records()[len(n.Records())-4:] {
+			for _, r := range n.Records()[n.Recorded()-4:] {
 				if text := fmt.Sprint(r["resources"]); strings.Contains(text, key) {
 					t.Errorf("the record of a refusal names the key: %s", text)
 				}

@@ -528,7 +528,7 @@ func TestImportExpires(t *testing.T) {
 	ciphertext := do.encrypt(t, key)
 	w.pass(t, time.Hour-time.Minute)
 	do.state(t, key, kms.StateEnabled)
-	before := len(w.Records())
+	before := w.Recorded()
 	w.pass(t, time.Minute)
 	if all := w.Records()[before:]; len(all) != 1 || all[0]["eventName"] != "DeleteExpiredKeyMaterial" {
 		t.Errorf("audit records: %v", all)

@@ -33,7 +33,7 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 	for name, lost := range map[string]error{"made": nil, "outcome unknown": kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
-			from := len(w.Records())
+			from := w.Recorded()
 			full(w.Node, lost)
 			call := servicetest.Call(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
 			call.IdempotencyKey, call.RequestID = "k", "the-first"
@@ -41,7 +41,7 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 			want(t, "the change", err, kms.CodeAuditBlocked)
 			_, err = w.Do(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
 			want(t, "another, meanwhile", err, kms.CodeAuditBlocked)
-			if len(w.Records()) != from {
+			if w.Recorded() != from {
 				t.Fatal("records are written")
 			}
 			w.Break(servicetest.Faults{})
@@ -68,7 +68,7 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 func TestNothingDoneIsNotOnRecord(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.alice)
-	from := len(w.Records())
+	from := w.Recorded()
 	w.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	for _, row := range []verdict{
 		{"", kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")}, kms.CodeAuditBlocked, ""},
@@ -113,7 +113,7 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 // So has a managed key that a call made.
 func TestAManagedKeyIsOnRecordAfterAll(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	from := len(w.Records())
+	from := w.Recorded()
 	full(w.Node, nil)
 	_, err := w.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: managedAlias, Plaintext: []byte("p")})
 	want(t, "its first use", err, kms.CodeAuditBlocked)

@@ -38,7 +38,7 @@ func TestManagedKeyComesIntoBeing(t *testing.T) {
 	} {
 		for j, n := range []*servicetest.Node{w.Node, second} {
 			alias := fmt.Sprintf("%s%d-%d", kms.ManagedAliasPrefix, i, j)
-			before, keys := len(n.Records()), len(w.keys(t, w.alice))
+			before, keys := n.Recorded(), len(w.keys(t, w.alice))
 			_, err := n.Do(w.alice, row.op, row.request(alias))
 			want(t, row.op.Name, err, "")
 			k := w.describeAs(t, w.alice, alias)

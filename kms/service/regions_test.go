@@ -225,7 +225,7 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	}
 	second.must(t, kms.OpRotateKeyOnDemand, byKey)
 	rotated("by the new primary key")
-	before := len(w.Records())
+	before := w.Recorded()
 	w.pass(t, 91*24*time.Hour)
 	rotated("automatically by the new primary key")
 	var events []any

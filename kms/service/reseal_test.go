@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -142,6 +143,29 @@ func TestResealRaces(t *testing.T) {
 	want(t, "a key that was disabled", err, kms.CodeKeyDisabled)
 	_, err = c.third.Do(c.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/a"})
 	want(t, "an alias that was deleted", err, kms.CodeNotFound)
+}
+
+// A change that was decided on an older view has a lower revision than the record that is sealed anew.
+func TestResealRacesANodeThatIsBehind(t *testing.T) {
+	c := rekeyed(t)
+	want(t, "catching up", c.second.CatchUp(t.Context()), "")
+	var delayed *fsm.Txn
+	c.second.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error { delayed = txn; return errors.New("it is on its way") }})
+	_, _ = c.second.Do(c.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: c.key})
+	// The key's id decides whether the caller's records are sealed anew in an earlier part, which would end the change.
+	delayed.Guards = slices.DeleteFunc(delayed.Guards, func(g fsm.Guard) bool { return g.Kind != fsm.KindKey })
+	c.CreateKey(c.alice)
+	c.Break(servicetest.Faults{BeforePropose: func(txn *fsm.Txn) {
+		if slices.ContainsFunc(txn.Writes, func(w fsm.Write) bool { return w.ID == delayed.Writes[0].ID }) {
+			c.Commit(delayed)
+		}
+	}})
+	want(t, "reseal", c.Reseal(t.Context()), "")
+	if _, applied := c.State().Txn(delayed.ID, delayed.Request); !applied || c.sealedUnder(1) != 0 {
+		t.Fatalf("the change was applied: %v; %d records are left", applied, c.sealedUnder(1))
+	}
+	_, err := c.Do(c.alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: c.ciphertext})
+	want(t, "a key that was disabled", err, kms.CodeKeyDisabled)
 }
 
 // A record that does not open is named, and keeps no other from being sealed anew.

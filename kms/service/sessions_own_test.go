@@ -167,7 +167,7 @@ func TestAWSOperations(t *testing.T) {
 		_, err := w.Do(carl, op, request)
 		want(t, op.Name+" without the right", err, kms.CodeAccessDenied)
 		w.put(t, "user/", "carl", permit(op.Action, "*"))
-		before := len(w.Records())
+		before := w.Recorded()
 		_, err = w.Do(carl, op, request)
 		code := kms.Code("")
 		if strings.HasSuffix(op.Name, "LoginProfile") {

@@ -490,7 +490,7 @@ func TestSessionsLeaveNothing(t *testing.T) {
 	key := w.CreateKey(w.alice)
 	who := w.hire(t, "u", permit("sts:*", "*"))
 	arn := w.roleFor(t, "r", trusting(iamARN(aliceID, "root")), allowAll)
-	proposals, records := w.Counts().Proposals, len(w.Records())
+	proposals, records := w.Counts().Proposals, w.Recorded()
 	s := w.assume(t, who, &kms.AssumeRoleRequest{RoleARN: arn, Tags: map[string]string{"k": "v"}})
 	a, err := proven(w.Node, bearer(s.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
 	want(t, "who am I", err, "")

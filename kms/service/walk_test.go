@@ -115,7 +115,7 @@ func TestEveryOperation(t *testing.T) {
 			w := newWorld(t, twoRegions)
 			s := w.topic(t, w.Root, op, "alias/a")
 			request := rights[op].request(s)
-			before, counts := len(w.Records()), w.Counts()
+			before, counts := w.Recorded(), w.Counts()
 			answer, err := w.Do(w.Root, op, request)
 			want(t, op.Name, err, verdictOn(op))
 			if got := fmt.Sprintf("%T", answer); err == nil && got != "*"+op.AnswerType().String() {
@@ -204,12 +204,12 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 		if op == kms.OpSeal {
 			continue
 		}
-		before := len(w.Records())
+		before := w.Recorded()
 		for _, request := range []any{nil, &stranger{"x"}, reflect.Zero(reflect.PointerTo(op.RequestType())).Interface()} {
 			_, err := w.Do(w.Root, op, request)
 			want(t, op.Name, err, kms.CodeInvalidRequest)
 		}
-		if n := len(w.Records()) - before; n != 3 {
+		if n := w.Recorded() - before; n != 3 {
 			t.Errorf("%s: %d audit records", op.Name, n)
 		}
 		if op.Resource != kms.ResourceKey {
@@ -244,7 +244,7 @@ func TestEveryOperationNeedsIdentity(t *testing.T) {
 		{}, {AccessKeyID: w.alice.AccessKeyID, Secret: "wrong"}, {AccessKeyID: "AKIAAAAAAAAAAAAAAAAA", Secret: w.alice.Secret},
 	} {
 		for op, request := range requests(key, "alias/a", ciphertext) {
-			records, confirmed := len(w.Records()), w.Counts().Confirmations
+			records, confirmed := w.Recorded(), w.Counts().Confirmations
 			_, err := w.Do(who, op, request)
 			if op.Open { // the token in the request is no identity either
 				want(t, op.Name, err, kms.CodeInvalidIdentityToken)
@@ -252,7 +252,7 @@ func TestEveryOperationNeedsIdentity(t *testing.T) {
 			}
 			want(t, op.Name, err, kms.CodeUnauthenticated)
 			messages[err.Error()] = true
-			if len(w.Records()) != records+1 {
+			if w.Recorded() != records+1 {
 				t.Errorf("%s: the refusal is not audited", op.Name)
 			}
 			if w.Counts().Confirmations == confirmed {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/service"
@@ -79,13 +80,11 @@ func (a *Keeper) Start(n Node) (stop func() error) {
 // probe finds out, while records cannot be written, when they can again: nobody else may ask. And it has a head anchored that
 // was signed by another's doing, since a file was rotated or retention asked for it.
 func (a *Keeper) probe(ctx context.Context) {
-	tick := time.NewTicker(probeEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.Next(probeEvery):
 			if a.node.Audit.Blocked() {
 				_ = a.node.Audit.Healthy()
 			}

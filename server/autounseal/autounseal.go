@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -89,14 +90,12 @@ func (u *Unsealer) Clusters() []string {
 // Run looks after the node until ctx ends.
 func (u *Unsealer) Run(ctx context.Context) {
 	u.note(ceremony.AutoUnsealWaiting, nil)
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	for {
 		u.look(ctx)
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.Next(lookEvery):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
@@ -72,7 +73,7 @@ func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 
 // Run keeps an eye on the members that have a grant, until ctx ends.
 func (s *Sponsor) Run(ctx context.Context) {
-	for transport.Pause(ctx, lookEvery) {
+	for beat.Wait(ctx, lookEvery) {
 		if barrier, wrappers := s.node.Keys(); barrier != nil {
 			s.LookAround(ctx, barrier, wrappers)
 		}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/server/replica/consensus"
 	"github.com/lockstep-kms/lockstep/server/replica/roster"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // belong is the goroutine that gets this node a place: it forms the cluster when every expected peer
@@ -36,7 +36,7 @@ func (r *Replica) belong() {
 			r.seeking.Store(&why)
 			r.log.Info("this node looks for its place in the cluster", "because", told)
 		}
-		if !transport.Pause(r.ctx, interval) {
+		if !beat.Wait(r.ctx, interval) {
 			return
 		}
 	}
@@ -106,6 +106,8 @@ func lack(servers []raft.Server, self string, own statusAnswer, peers map[string
 	case whole+len(away) >= need:
 		return fmt.Sprintf("no leader is elected before %d of these nodes are back with their own data: %s. The data directories of %s were emptied or may be old copies, and cannot stand in for them",
 			need-whole, strings.Join(away, ", "), strings.Join(lost, ", "))
+	case own.Doubt != consensus.Sure && whole+len(away) > 0: // a recovery is nothing to advise by an old list of voters
+		return "no leader is elected, and this node cannot tell why, since its data directory may be an old copy. Start all other nodes, and go by what they say"
 	}
 	return fmt.Sprintf("the data directories of %s were emptied or may be old copies, so no majority of the %d voters has its data, and no leader is elected. "+
 		"Put their own directories back if they still exist. If not, the rest is for a person to decide: see 'lockstep operator recover --help'", strings.Join(lost, ", "), voters)
@@ -177,6 +179,7 @@ func (r *Replica) joinAnywhere(ctx context.Context, peers map[string]statusAnswe
 		}
 		asked[answer.Leader] = true
 		if _, err = rpc.Call[empty](ctx, r.transport, answer.Leader, r.id.joinMethod(), empty{}); err == nil {
+			r.outcast.Store(nil)
 			return nil
 		}
 	}

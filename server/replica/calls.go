@@ -163,3 +163,15 @@ func atLeader[Q, A any](ctx context.Context, r *Replica, method string, q Q, loc
 		}
 	}
 }
+
+// changeMembers is atLeader for a change in several steps. A leader that is lost may have written the record, and the next one does the rest.
+func changeMembers[Q any](ctx context.Context, r *Replica, method string, q Q, local func(context.Context, Q) (uint64, error)) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
+	defer cancel()
+	changes, led := r.raft.LeaderChanges(), r.raft.LeaderName() != ""
+	index, err := atLeader(ctx, r, method, q, local)
+	if err != nil && rpc.Elsewhere(err) && (led || r.raft.LeaderChanges() != changes) {
+		return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "the change may or may not have been begun, and it is safe to repeat: %v", err)
+	}
+	return index, err
+}

@@ -58,7 +58,7 @@ func (r *Replica) LogNow() int64 {
 		return max(now, r.median(g))
 	}
 	if line := r.timeline.Load(); line != nil {
-		now = max(now, line.At(r.clock.Boot()))
+		now = max(now, line.At(r.glance()))
 	}
 	return now
 }

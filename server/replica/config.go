@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/level"
+	"github.com/lockstep-kms/lockstep/server/replica/consensus"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -63,7 +64,7 @@ type Config struct {
 
 // Timing holds every duration and count. The zero value is replaced by the defaults.
 type Timing struct {
-	HeartbeatTimeout, ElectionTimeout, LeaderLease, CommitTimeout time.Duration // 400 ms, 400 ms, 380 ms, 5 ms
+	HeartbeatTimeout, ElectionTimeout, LeaderLease, CommitTimeout time.Duration // 400 ms, 400 ms, 400 ms, 5 ms
 
 	TrailingLogs, SnapshotThreshold uint64        // 200,000 and 50,000
 	TrailingBytes, SnapshotBytes    int64         // no limit
@@ -91,8 +92,8 @@ func (t Timing) withDefaults() Timing {
 	}
 	set(&t.HeartbeatTimeout, 400*time.Millisecond)
 	set(&t.ElectionTimeout, 400*time.Millisecond)
-	// An idle leader hears of its followers by heartbeats only, which Raft sends up to a fifth of their timeout apart.
-	set(&t.LeaderLease, min(300*time.Millisecond+t.HeartbeatTimeout/5, t.HeartbeatTimeout))
+	// An idle leader hears of its followers by heartbeats only.
+	set(&t.LeaderLease, min(300*time.Millisecond+consensus.HeartbeatGap(t.HeartbeatTimeout), t.HeartbeatTimeout))
 	set(&t.CommitTimeout, 5*time.Millisecond)
 	set(&t.SnapshotInterval, 30*time.Second)
 	set(&t.Propose, 2*time.Second)

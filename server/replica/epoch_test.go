@@ -193,7 +193,7 @@ func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
 	t.Parallel()
 	refuses := func(c *simCluster, name string) {
 		t.Helper()
-		c.network.revive(name)
+		c.network.Revive(name)
 		if err := c.nodes[name].open(); err == nil || !strings.Contains(err.Error(), "leads the cluster that it is from") {
 			t.Errorf("%s starts: %v", name, err)
 		}

@@ -209,7 +209,9 @@ func TestLack(t *testing.T) {
 		{"itself old, one down", statusAnswer{NodeID: "1", Doubt: consensus.Forgot}, map[string]statusAnswer{"b": sound("2")}, "directories of a were"},
 		{"itself moved, one down", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("2")}, "directories of a were moved or copied, and only the others can tell whether they are up to date. Start c"},
 		{"all moved", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.Copied}, "c": {NodeID: "3", Doubt: consensus.Copied}}, ""},
-		{"one moved, one empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, "lockstep operator recover"},
+		{"one moved, one empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, "go by what they say"},
+		{"another moved, one empty", sound("1"), map[string]statusAnswer{"b": sound("9"), "c": {NodeID: "3", Doubt: consensus.Copied}}, "lockstep operator recover"},
+		{"itself moved, two empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
 		{"two empty", sound("1"), map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

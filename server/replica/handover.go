@@ -68,9 +68,9 @@ func (r *Replica) handOver(why string) <-chan struct{} {
 		return done
 	}
 	r.log.Info("handing leadership over", "to", to.Address, "because", why)
-	go func() { // apart from tasks: a transfer asked of a hung Raft is answered when it is no more
+	go func() {
 		defer close(done)
-		if err := r.raft.LeadershipTransferToServer(to.ID, to.Address).Error(); err != nil {
+		if err := r.raft.Transfer(r.ctx, to); err != nil {
 			r.log.Warn("handing leadership over failed", "to", to.Address, "error", err)
 		}
 	}()

@@ -79,7 +79,7 @@ func (c *testCluster) lead(n *testNode) {
 		if leader == n {
 			return true
 		}
-		_ = leader.r.raft.LeadershipTransferToServer(raft.ServerID(n.r.nodeID), raft.ServerAddress(n.name)).Error()
+		_ = leader.r.raft.Transfer(context.Background(), raft.Server{ID: raft.ServerID(n.r.nodeID), Address: raft.ServerAddress(n.name)})
 		return n.r.Status().Leader
 	})
 }

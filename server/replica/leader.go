@@ -9,7 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/server/replica/logtime"
+	"github.com/lockstep-kms/lockstep/server/replica/roster"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -23,6 +25,8 @@ type leadership struct {
 	cancel context.CancelFunc
 	term   uint64
 	since  time.Duration // boot time of the election as noticed here
+
+	roster roster.Cache // for the duties, which look several times a second
 
 	working atomic.Bool // scheduled work is under way
 	tending atomic.Bool // the membership is being brought in order
@@ -53,8 +57,6 @@ type contact struct {
 func (r *Replica) lead() {
 	r.registerLevels()
 	changes := r.raft.LeaderCh()
-	ticker := time.NewTicker(r.timing.Duty)
-	defer ticker.Stop()
 	var g *leadership // this term's, ready or not
 	end := func() {
 		if g != nil {
@@ -64,6 +66,10 @@ func (r *Replica) lead() {
 	}
 	defer end()
 	for {
+		var tick <-chan time.Time // a follower has no duties
+		if g != nil {
+			tick = beat.Next(r.timing.Duty)
+		}
 		select {
 		case <-r.ctx.Done():
 			return
@@ -72,15 +78,13 @@ func (r *Replica) lead() {
 			if leads {
 				g = r.newLeadership()
 			}
-		case <-ticker.C:
+		case <-tick:
 			// LeaderCh keeps only the newest change: a loss and a win between two looks show as a new term.
-			if g != nil && g.term != r.raft.CurrentTerm() && r.raft.State() == raft.Leader {
+			if g.term != r.raft.CurrentTerm() && r.raft.State() == raft.Leader {
 				end()
 				g = r.newLeadership()
 			}
-			if g != nil {
-				r.duties(g)
-			}
+			r.duties(g)
 		}
 	}
 }
@@ -162,16 +166,7 @@ func (r *Replica) duties(g *leadership) {
 
 // await waits for a future of Raft or for the end of ctx. Raft forgets some futures when it shuts
 // down, and answers none while its thread hangs in a write.
-func await(ctx context.Context, f raft.Future) error {
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func await(ctx context.Context, f raft.Future) error { return rpc.Within(ctx, f.Error) }
 
 // note keeps what a poll told. It is called before the poll is answered.
 func (g *leadership) note(id string, q pollRequest, now, contactTime time.Duration) {

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // leaseKeeper holds the freshness lease. Lease reads one atomic pointer; everything else is rare.
@@ -15,6 +15,8 @@ type leaseKeeper struct {
 	now   atomic.Pointer[lease] // nil: none
 	fresh atomic.Int64          // boot time at which the newest poll was sent whose index the state machine has applied; 0: none
 	seals atomic.Uint64         // counts the times this node reported itself sealed or was quarantined
+
+	wanted chan struct{} // capacity 1: a poll is due at once
 
 	mu       sync.Mutex    // held to change now and seals together
 	reported time.Duration // guarded by mu: the bound of the newest report; no lease is longer
@@ -133,9 +135,20 @@ func (r *Replica) keepLease() {
 			interval = min(max(r.cfg.Bound()/10, minPoll), maxPoll, r.timing.Contact/4)
 		}
 		r.look(&seen)
-		if !transport.Pause(r.ctx, interval) {
+		select {
+		case <-beat.Next(interval):
+		case <-r.lease.wanted:
+		case <-r.ctx.Done():
 			return
 		}
+	}
+}
+
+// Unsealed has the node ask for its lease now, and not at its next poll.
+func (r *Replica) Unsealed() {
+	select {
+	case r.lease.wanted <- struct{}{}:
+	default:
 	}
 }
 
@@ -147,6 +160,9 @@ func (r *Replica) settlePoll(p polled) error {
 		return err
 	}
 	r.lease.fresh.Store(int64(p.sent))
+	if r.id.unjudged.Swap(false) {
+		r.transport.Recheck()
+	}
 	r.raft.CatchUp(ctx, p.Last, p.sent)
 	if err := r.waitView(ctx, p.Index); err != nil {
 		return err

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/server/replica/roster"
@@ -328,7 +328,7 @@ func (r *Replica) tend(g *leadership) {
 
 // steps lists what is to be done and can be done now.
 func (r *Replica) steps(g *leadership) []change {
-	removals := slices.DeleteFunc(plan(r.raft.Servers(), roster.All(r.fsm.View())), func(c change) bool {
+	removals := slices.DeleteFunc(plan(r.raft.Servers(), g.roster.All(r.fsm.View())), func(c change) bool {
 		return r.costsQuorum(g, c.server) != nil
 	})
 	return append(removals, r.promotions(g)...)
@@ -381,7 +381,7 @@ const promotionLag = 1000 // commands that a non-voter may be behind when it is 
 
 // promotions lists the non-voters that have been in contact for the stable time and have caught up.
 func (r *Replica) promotions(g *leadership) (changes []change) {
-	now, applied, records := r.clock.Boot(), r.fsm.View().Index(), roster.All(r.fsm.View())
+	now, applied, records := r.clock.Boot(), r.fsm.View().Index(), g.roster.All(r.fsm.View())
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range r.raft.Servers() {
@@ -436,14 +436,9 @@ func (r *Replica) Remove(ctx context.Context, name string) (index uint64, err er
 }
 
 func (r *Replica) askAdmin(ctx context.Context, q adminRequest) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
-	defer cancel()
-	index, err := atLeader(ctx, r, methodAdmin, q, r.admin)
-	switch {
-	case q.Remove && q.Name == r.name && rpc.WasRemoved(err):
+	index, err := changeMembers(ctx, r, methodAdmin, q, r.admin)
+	if q.Remove && q.Name == r.name && rpc.WasRemoved(err) {
 		return r.fsm.View().Index(), nil // the answer did not reach this node any more: it is out
-	case rpc.KindOf(err) == rpc.KindNotLeader:
-		return 0, r.noLeader()
 	}
 	return index, err
 }
@@ -498,32 +493,26 @@ func (r *Replica) admin(ctx context.Context, q adminRequest) (uint64, error) {
 	return index, nil
 }
 
-// watchMembers has the transport ask Check again about its streams whenever a node record changed, and once this node's view is
-// fresh about those that it let in while it was not. It sees, too, when this node was removed.
+// watchMembers has the transport ask Check again about its streams whenever a node record changed. Those that Check cannot judge, for want
+// of a fresh view, are left to the next poll. It sees, too, when this node was removed.
 func (r *Replica) watchMembers() {
-	ticker := time.NewTicker(r.timing.Join)
-	defer ticker.Stop()
 	var seen uint64
-	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case <-ticker.C:
+	for beat.Wait(r.ctx, r.timing.Join) {
+		v, removed := r.fsm.View(), r.Removed()
+		if removed != nil {
+			r.leave(removed.Error())
 		}
-		if err := r.Removed(); err != nil {
-			r.leave(err.Error())
-		}
-		if !r.fresh() {
-			continue
-		}
-		var newest uint64
-		r.fsm.View().Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
-			newest = max(newest, rec.Revision)
+		var revisions uint64 // their sum: a later change may have a revision that is not the highest
+		v.Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
+			revisions += rec.Revision
 			return true
 		})
-		if r.id.unjudged.Swap(false) || newest != seen {
-			seen = newest
+		if revisions != seen {
+			seen = revisions
 			r.transport.Recheck()
+		}
+		if removed == nil { // else it is sealed again whenever somebody unseals it
+			_ = r.fsm.Wait(r.ctx, v.Index()+1)
 		}
 	}
 }

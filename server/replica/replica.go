@@ -95,6 +95,7 @@ func Open(cfg Config) (*Replica, error) {
 		clock: cfg.Clock, glance: glance, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.lease.wanted = make(chan struct{}, 1)
 	r.rounds = rpc.NewShared(r.ctx, 0, r.round)
 	r.polls = rpc.NewShared(r.ctx, r.timing.PollGap, r.poll)
 	r.proposer = propose.New(r.ctx, r.proposerConfig())

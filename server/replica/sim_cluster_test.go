@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,26 +16,17 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/storage"
+	"github.com/lockstep-kms/lockstep/integration/simnet"
 )
 
 // simCluster is a cluster in simulated time, on real data directories in memory where the machine has such a file system. It
 // keeps account of the writes that were acknowledged.
 type simCluster struct {
 	*testCluster
-	network *simNet
+	network *simnet.Network
 	dying   map[string]chan struct{} // closed when the process that was killed is out of the way
 	ends    map[string]uint64        // last index of the log of a node when it was killed
-	hangs   map[string]chan struct{} // closed when a disk that hangs goes on
-	images  map[string]*image        // remembered data directories by node
-
-	gaps      map[string]int // how many writes were acknowledged when a node forgot that does not remember them all yet
-	forgotten int            // times that a node forgot
-	heeded    int            // directories emptied by hand in the end
-
-	mu        sync.Mutex
-	processes map[string]*testNode // guarded by mu: those that run, for the writers
-	acked     []string             // guarded by mu: ids of the acknowledged writes
+	acked   []string                 // ids of the acknowledged writes
 }
 
 // settleTime is how long a healed cluster gets to come to rest, in simulated time.
@@ -53,12 +42,11 @@ func simulate(t *testing.T, seed uint64, size int, f func(c *simCluster)) {
 		}
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
 		c := &simCluster{
-			network: newSimNet(seed), dying: map[string]chan struct{}{}, ends: map[string]uint64{}, hangs: map[string]chan struct{}{}, images: map[string]*image{},
-			gaps: map[string]int{}, processes: map[string]*testNode{},
+			network: simnet.New(seed), dying: map[string]chan struct{}{}, ends: map[string]uint64{},
 		}
 		begun := time.Now()
 		w := world{
-			dir: dir, addr: func(name string) string { return name }, listen: c.network.listen, dial: c.network.dial,
+			dir: dir, addr: func(name string) string { return name }, listen: c.network.Listen, dial: c.network.Dial,
 			boot: func() time.Duration { return time.Hour + time.Since(begun) },
 		}
 		c.testCluster = newClusterIn(t, w, names(size)...)
@@ -87,11 +75,8 @@ func (c *simCluster) run(names ...string) {
 			continue
 		}
 		c.buried(name)
-		c.network.revive(name)
+		c.network.Revive(name)
 		n.start()
-		c.mu.Lock()
-		c.processes[name] = &testNode{name: name, r: n.r, opened: n.opened}
-		c.mu.Unlock()
 	}
 }
 
@@ -125,14 +110,9 @@ func (c *simCluster) kill(names ...string) {
 			continue
 		}
 		c.ends[name] = n.r.raft.LastIndex()
-		c.network.crash(name)
+		c.network.Crash(name)
 		kept := n.dir + ".kept"
 		c.clone(n.dir, kept)
-		c.resume(name)
-		n.faults.set(nil, nil)
-		c.mu.Lock()
-		delete(c.processes, name)
-		c.mu.Unlock()
 		r, transport, data, gone := n.r, n.transport, n.data, make(chan struct{})
 		n.r, c.dying[name] = nil, gone
 		go func() {
@@ -179,13 +159,8 @@ func (c *simCluster) lose(name string) {
 	c.nodes[name].wipe()
 }
 
-// image is a remembered data directory.
-type image struct {
-	dir  string
-	last uint64               // index of its last log entry
-	met  map[string]time.Time // since when another node could hear that this one is further than the image
-	told map[string]bool      // who had the time to note that
-}
+// image is where the data directory of a node is remembered.
+func (c *simCluster) image(name string) string { return c.nodes[name].dir + ".old" }
 
 const simTelling = time.Second // until the others have noted how far a node is
 
@@ -194,49 +169,14 @@ func (c *simCluster) remember(name string) {
 	c.t.Helper()
 	c.buried(name)
 	synctest.Wait()
-	n := c.nodes[name]
-	i := &image{dir: n.dir + ".old", last: c.ends[name], met: map[string]time.Time{}, told: map[string]bool{}}
-	if n.r != nil {
-		i.last = n.r.raft.LastIndex()
-	}
-	c.images[name] = i
-	c.clone(n.dir, i.dir)
-}
-
-// spread notes who could hear that a node is further than its image.
-func (c *simCluster) spread() {
-	now := time.Now()
-	for name, i := range c.images {
-		n := c.nodes[name]
-		for _, other := range c.others(n) {
-			switch since, met := i.met[other.name]; {
-			case n.r == nil || other.r == nil || n.opened.f.View().Index() <= i.last || c.network.apart(name, other.name):
-				delete(i.met, other.name)
-			case !met:
-				i.met[other.name] = now
-			case now.Sub(since) >= simTelling:
-				i.told[other.name] = true
-			}
-		}
-	}
-}
-
-// isOutdated reports whether everyone who remembers anything can know that the image of a node is an old one. Where somebody cannot, the
-// image and he are like two nodes from which nothing was ever taken, and may elect.
-func (c *simCluster) isOutdated(name string) bool {
-	for _, other := range c.others(c.nodes[name]) {
-		if _, forgot := c.gaps[other.name]; !forgot && !c.images[name].told[other.name] {
-			return false
-		}
-	}
-	return true
+	c.clone(c.nodes[name].dir, c.image(name))
 }
 
 // restore kills a node and puts a copy of the remembered files in place of its own.
 func (c *simCluster) restore(name string) {
 	c.t.Helper()
 	c.lose(name)
-	c.clone(c.images[name].dir, c.nodes[name].dir)
+	c.clone(c.image(name), c.nodes[name].dir)
 }
 
 // rewind kills a node and sets its disk back: the files are the same ones, with what was in them.
@@ -244,7 +184,7 @@ func (c *simCluster) rewind(name string) {
 	c.t.Helper()
 	c.kill(name)
 	c.buried(name)
-	if err := putBack(c.images[name].dir, c.nodes[name].dir); err != nil {
+	if err := putBack(c.image(name), c.nodes[name].dir); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -281,29 +221,6 @@ func putBack(from, to string) error {
 	})
 }
 
-// hang has the disk of a running node hang until resume, or until its process is another one.
-func (c *simCluster) hang(name string) {
-	if n := c.nodes[name]; n.r != nil && c.hangs[name] == nil {
-		c.hangs[name] = make(chan struct{})
-		n.faults.set(c.hangs[name], nil)
-	}
-}
-
-func (c *simCluster) resume(name string) {
-	if hang := c.hangs[name]; hang != nil {
-		c.nodes[name].faults.set(nil, nil)
-		close(hang)
-		delete(c.hangs, name)
-	}
-}
-
-// fail has every write of a running node fail from now on, until its process is another one.
-func (c *simCluster) fail(name string) {
-	if n := c.nodes[name]; n.r != nil {
-		n.faults.set(nil, syscall.EIO)
-	}
-}
-
 // snapshot has a running node make a snapshot and shorten its log.
 func (c *simCluster) snapshot(name string) {
 	if n := c.nodes[name]; n.r != nil {
@@ -313,14 +230,10 @@ func (c *simCluster) snapshot(name string) {
 	}
 }
 
-// heal ends every fault of the network and of the disks.
+// heal ends every fault of the network.
 func (c *simCluster) heal() {
 	for _, p := range c.peers {
 		c.cut(p.Name, true, true, false)
-		c.resume(p.Name)
-		if n := c.nodes[p.Name]; n.r != nil && errors.Is(n.r.raft.Trouble(), storage.ErrFailed) {
-			c.kill(p.Name)
-		}
 	}
 }
 
@@ -331,10 +244,10 @@ func (c *simCluster) cut(name string, hears, says, lost bool) {
 			continue
 		}
 		if hears {
-			c.network.cut(p.Name, name, lost)
+			c.network.Set(p.Name, name, simnet.Link{Cut: lost})
 		}
 		if says {
-			c.network.cut(name, p.Name, lost)
+			c.network.Set(name, p.Name, simnet.Link{Cut: lost})
 		}
 	}
 }
@@ -346,8 +259,6 @@ func (c *simCluster) try(ctx context.Context, n *testNode, id string) error {
 		err = fmt.Errorf("%+v", out)
 	}
 	if err == nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
 		c.acked = append(c.acked, id)
 	}
 	return err
@@ -393,9 +304,6 @@ func (c *simCluster) faultless() error {
 	c.heal()
 	c.run()
 	err := c.settling()
-	if err != nil && c.heedAdvice() {
-		err = c.settling()
-	}
 	if err == nil {
 		return nil
 	}
@@ -416,30 +324,10 @@ func (c *simCluster) settling() (err error) {
 	return err
 }
 
-// heedAdvice does what an operator is told to do with nodes that forgot and that the others do not take in as they are, such as one with
-// the copy of an incarnation that was replaced: they begin anew with an empty directory.
-func (c *simCluster) heedAdvice() (heeded bool) {
-	if c.leaders() == nil {
-		return false
-	}
-	for _, n := range c.running() {
-		if _, forgot := c.gaps[n.name]; forgot && n.r.Lease() != nil {
-			c.lose(n.name)
-			c.run(n.name)
-			c.heeded++
-			heeded = true
-		}
-	}
-	return heeded
-}
-
 var errLost = errors.New("acknowledged writes are lost")
 
 // wrong says what faultless waits for. What a node lacks is lost once it has a lease: before, it may not know what is committed.
 func (c *simCluster) wrong() error {
-	c.mu.Lock()
-	acked := slices.Clone(c.acked)
-	c.mu.Unlock()
 	var unwell error
 	var lost []string
 	views := map[uint64]*fsm.View{}
@@ -448,8 +336,8 @@ func (c *simCluster) wrong() error {
 			unwell = fmt.Errorf("%s has no lease: %w", n.name, err)
 			continue
 		}
-		if missing := n.missing(acked); len(missing) > 0 {
-			lost = append(lost, fmt.Sprintf("%s lacks %d of %d: %s", n.name, len(missing), len(acked), strings.Join(missing[:min(4, len(missing))], " ")))
+		if missing := n.missing(c.acked); len(missing) > 0 {
+			lost = append(lost, fmt.Sprintf("%s lacks %d of %d: %s", n.name, len(missing), len(c.acked), strings.Join(missing[:min(4, len(missing))], " ")))
 		}
 		v := n.opened.f.View()
 		if other := views[v.Index()]; other != nil && other.Digest() != v.Digest() {
@@ -475,4 +363,20 @@ func (n *testNode) missing(acked []string) (all []string) {
 		}
 	}
 	return all
+}
+
+// isVoter reports whether a leader knows this incarnation of a node as a voter, by a configuration that is committed, and everyone else
+// knows it, too: to others it could not be a candidate.
+func (c *simCluster) isVoter(n *testNode) bool {
+	knows := func(m *testNode) bool {
+		return m.r != nil && slices.ContainsFunc(m.r.raft.Voters(), func(s raft.Server) bool { return string(s.ID) == n.r.nodeID })
+	}
+	for _, other := range c.others(n) {
+		if !knows(other) {
+			return false
+		}
+	}
+	return slices.ContainsFunc(c.running(), func(m *testNode) bool {
+		return m.r.raft.State() == raft.Leader && m.r.raft.GetConfiguration().Index() <= m.r.raft.CommitIndex() && knows(m)
+	})
 }

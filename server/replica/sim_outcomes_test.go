@@ -72,7 +72,7 @@ func (c *simCluster) writeEverywhere(id string) {
 func (c *simCluster) whole() {
 	c.t.Helper()
 	c.run()
-	c.sleepUntil(time.Now().Add(simTelling)) // a node learns from the others that it forgot
+	time.Sleep(simTelling) // a node learns from the others that it forgot
 	c.until("everyone votes", func() bool {
 		return !slices.ContainsFunc(c.running(), func(n *testNode) bool { return n.r.raft.Doubt() != consensus.Sure || !c.isVoter(n) })
 	})

@@ -66,12 +66,14 @@ func (r *Replica) advice(s Status) string {
 		return s.Quarantined
 	case s.Split:
 		return splitReason
+	case outcast != nil && r.raft.Doubt() != consensus.Sure: // those that refuse it are not away, and its list of voters may be old
+		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
 		return *lacking
-	case r.raft.Doubt() != consensus.Sure:
-		return r.raft.Doubt().String()
 	case outcast != nil:
 		return *outcast
+	case r.raft.Doubt() != consensus.Sure:
+		return r.raft.Doubt().String()
 	}
 	return ""
 }

@@ -27,13 +27,7 @@ type leadRequest struct {
 
 // SetVote gives the member called name a vote, which it has as soon as it has caught up, or takes it until it is given again.
 func (r *Replica) SetVote(ctx context.Context, name string, vote bool) (index uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
-	defer cancel()
-	index, err = atLeader(ctx, r, methodVote, voteRequest{name, vote}, r.serveVote)
-	if rpc.KindOf(err) == rpc.KindNotLeader {
-		return 0, r.noLeader()
-	}
-	return index, err
+	return changeMembers(ctx, r, methodVote, voteRequest{name, vote}, r.serveVote)
 }
 
 func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
@@ -101,7 +95,7 @@ func (r *Replica) serveLead(ctx context.Context, q leadRequest) (string, error) 
 		return "", err
 	}
 	r.log.Info("handing leadership over", "to", to.Address, "because", "an operator asks for it")
-	if err := await(ctx, r.raft.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
+	if err := r.raft.Transfer(ctx, to); err != nil {
 		return "", rpc.Errorf(rpc.KindNotLeader, "handing leadership over to node %s: %v", to.Address, err)
 	}
 	return string(to.Address), nil

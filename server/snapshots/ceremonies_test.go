@@ -276,3 +276,13 @@ func TestDrillIsRemembered(t *testing.T) {
 		t.Errorf("begun at %d, done at %d, remembered as %d", begun, done, at)
 	}
 }
+
+// A node that is sealed during the call cannot say what would come back, and must not take that for nothing.
+func TestRestoreAtANodeThatWasSealedMeanwhile(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	w.node.Catalog.Seal()
+	if answer, err := w.agreeing(1, ""); kms.CodeOf(err) != kms.CodeSealed {
+		t.Fatalf("%+v, %v", answer, err)
+	}
+}

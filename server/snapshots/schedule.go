@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/backup/place"
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -117,14 +118,12 @@ func (s *Schedule) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.began = time.Now()
 	s.mu.Unlock()
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	for {
 		s.look(ctx, time.Now())
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-beat.Next(lookEvery):
 		}
 	}
 }

@@ -232,9 +232,13 @@ func (k *Keeper) judge(ctx context.Context, state *fsm.FSM, m *backup.Manifest, 
 		if len(answer.Revived) > 0 {
 			answer.List = hex.EncodeToString(list.Sum(nil)[:16])
 		}
+	} else if k.hasKeys() { // sealed meanwhile: nobody could be asked about what comes back
+		return nil, err
 	}
 	return answer, nil
 }
+
+func (k *Keeper) hasKeys() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
 // switchTo replaces the state by the staged one. Nobody may have initialized or restored the cluster, or begun or finished a rekey meanwhile.
 func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64) (uint64, error) {
@@ -248,6 +252,8 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has no shares to replace
 		unchanged = append(unchanged, hold.View().IDs().Rekey())
 		hold.Release()
+	} else if k.hasKeys() {
+		return 0, err
 	}
 	for _, ref := range unchanged {
 		revision, live := now.Revision(ref.Kind, ref.ID)

@@ -56,7 +56,10 @@ func (r replica) Confirm(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.CatchUp(ctx)
+	if err := r.CatchUp(ctx); !r.Catalog.Sealed() { // a sealed node confirms its records
+		return err
+	}
+	return nil
 }
 
 // Lease implements gate.Replica.

@@ -369,6 +369,13 @@ func (n *Node) Records() []map[string]any {
 	return all
 }
 
+// Recorded returns how many audit records there are so far.
+func (n *Node) Recorded() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.lines)
+}
+
 // Lines returns the audit records so far, as one text.
 func (n *Node) Lines() []byte {
 	n.mu.Lock()

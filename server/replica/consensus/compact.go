@@ -13,7 +13,7 @@ import (
 // disk space and the time of a start go by bytes. So bytes are counted here as well, and whichever limit comes first applies.
 
 // stateShare keeps a large state from being written all the time: a snapshot is due by bytes only after this fraction of the last one's size.
-const stateShare = 4
+const stateShare = 8
 
 // backlog is what a start would have to apply on top of the newest snapshot.
 type backlog struct {
@@ -23,6 +23,7 @@ type backlog struct {
 	applied atomic.Int64 // bytes of entries since the node started
 	saved   atomic.Int64 // how many of them the newest snapshot covers
 	state   atomic.Int64 // bytes of that snapshot
+	lost    atomic.Bool  // that snapshot cannot be read
 }
 
 func (b *backlog) add(bytes int64) {
@@ -34,14 +35,20 @@ func (b *backlog) add(bytes int64) {
 	}
 }
 
+func (b *backlog) lose() {
+	b.lost.Store(true)
+	b.add(0)
+}
+
 func (b *backlog) due() bool {
-	return b.least > 0 && b.applied.Load()-b.saved.Load() >= max(b.least, b.state.Load()/stateShare)
+	return b.lost.Load() || b.least > 0 && b.applied.Load()-b.saved.Load() >= max(b.least, b.state.Load()/stateShare)
 }
 
 // covered notes a snapshot that was begun when so many bytes were applied.
 func (b *backlog) covered(applied int64, by *raft.SnapshotMeta) {
 	b.state.Store(by.Size)
 	b.saved.Store(applied)
+	b.lost.Store(false)
 }
 
 // snapshotWhenDue takes the snapshots that are due by bytes, until the node closes.
@@ -96,9 +103,10 @@ func (n *Node) trim(kept []*raft.SnapshotMeta) error {
 		return nil
 	}
 	last := kept[0].Index
+	var entry raft.Log
 	for room := n.cfg.TrailingBytes; room >= 0; {
 		last--
-		var entry raft.Log
+		entry = raft.Log{Data: entry.Data[:0]}
 		switch err := n.store.Peek(last, &entry); {
 		case errors.Is(err, raft.ErrLogNotFound), n.ctx.Err() != nil:
 			return nil

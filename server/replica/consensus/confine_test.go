@@ -86,7 +86,7 @@ func TestEveryWayIsConfined(t *testing.T) {
 				if !confines {
 					return plain
 				}
-				n := &Node{ctx: t.Context(), running: make(chan struct{})}
+				n := &Node{Raft: new(raft.Raft), cfg: Config{Raft: raft.DefaultConfig()}, ctx: t.Context(), running: make(chan struct{})}
 				n.pace.committed = func(uint64) uint64 { return 0 }
 				close(n.running)
 				return newWire(n, plain)

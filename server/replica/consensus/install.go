@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"io"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -18,7 +19,7 @@ func (n *Node) mayInstall(end logEnd) error {
 	if why := n.cfg.Quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
 	}
-	n.installing.Store(&end)
+	n.offered.Store(end, true)
 	return n.outruns(end)
 }
 
@@ -40,15 +41,16 @@ type installs struct {
 // Create implements raft.SnapshotStore.
 func (s installs) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, members, at, t)
-	if end := s.n.installing.Load(); err != nil || end == nil || *end != (logEnd{term, index}) {
+	if _, offered := s.n.offered.Load(logEnd{term, index}); err != nil || !offered {
 		return sink, err // this node's own
 	}
+	// This node's own snapshot can have that end, too. Entries are applied beside it, so the view is taken before it is found to be no later.
+	here := s.n.fsm.View()
 	if err := s.n.outruns(logEnd{term, index}); err != nil { // others came first since mayInstall
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	here := s.n.fsm.View()
 	if isRecovered(s.n.end().Term, term) { // what was acknowledged before nobody can say any more
-		if here, err = whole(s.n.entries, s.SnapshotStore); err != nil {
+		if here, err = whole(s.n.entries, s); err != nil {
 			return nil, errors.Join(err, sink.Cancel())
 		}
 	}
@@ -56,13 +58,13 @@ func (s installs) Create(version raft.SnapshotVersion, index, term uint64, membe
 		return sink, nil // the first that it gets
 	}
 	in, out := io.Pipe()
-	k := install{SnapshotSink: sink, state: out, judged: make(chan error, 1)}
+	judged := make(chan error, 1)
 	go func() {
 		err := s.n.inspect(in, here)
 		_ = in.CloseWithError(err)
-		k.judged <- err
+		judged <- err
 	}()
-	return k, nil
+	return install{SnapshotSink: sink, state: out, verdict: sync.OnceValue(func() error { return <-judged })}, nil
 }
 
 // inspect reads the state that a leader sends, and returns nil when it has all that is here.
@@ -84,8 +86,8 @@ func (n *Node) inspect(state io.Reader, here *fsm.View) error {
 // install is a leader's snapshot on its way to the disk.
 type install struct {
 	raft.SnapshotSink
-	state  *io.PipeWriter
-	judged chan error
+	state   *io.PipeWriter
+	verdict func() error
 }
 
 // Write implements io.Writer.
@@ -97,10 +99,10 @@ func (k install) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close makes the snapshot visible when it may be.
+// Close makes the snapshot visible when it may be. Raft closes a snapshot of its own twice.
 func (k install) Close() error {
 	_ = k.state.Close()
-	if err := <-k.judged; err != nil {
+	if err := k.verdict(); err != nil {
 		_ = k.SnapshotSink.Cancel()
 		return err
 	}

@@ -53,7 +53,7 @@ func (s parking) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	if from <= first || to < last {
+	if to < last || from <= first && !s.n.followsSnapshot(from) {
 		return s.LogCache.DeleteRange(from, to)
 	}
 	var end raft.Log
@@ -71,6 +71,15 @@ func (s parking) DeleteRange(from, to uint64) error {
 		return rpc.Errorf(rpc.KindQuarantined, "entries that were acknowledged are not cut off")
 	}
 	return s.LogCache.DeleteRange(from, to)
+}
+
+// followsSnapshot reports whether there is a snapshot and it ends before that entry.
+func (n *Node) followsSnapshot(index uint64) bool {
+	if !n.runs() {
+		return false
+	}
+	_, snapshot := n.ends()
+	return snapshot.Index > 0 && index > snapshot.Index
 }
 
 // lastCommand returns the index of the last command in a part of a log, 0 for none.

@@ -1,11 +1,14 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,11 +77,12 @@ type Node struct {
 	wire    *raft.NetworkTransport
 	backlog backlog
 
-	trouble    atomic.Pointer[error]  // of the log; nil when none
-	left       atomic.Bool            // Leave was called
-	formed     atomic.Uint64          // index of the last configuration committed, as applied here
-	changes    atomic.Uint64          // of the leader known here
-	installing atomic.Pointer[logEnd] // end of the snapshot that a leader sends
+	trouble   atomic.Pointer[error] // of the log; nil when none
+	left      atomic.Bool           // Leave was called
+	formed    atomic.Uint64         // index of the last configuration committed, as applied here
+	changes   atomic.Uint64         // of the leader known here
+	transfers sync.Map              // by raft.ServerID: the term of the last attempt to hand leadership to it
+	offered   sync.Map              // by logEnd: the snapshots that leaders have sent, of which several can be under way
 }
 
 // Open opens log and snapshots, starts Raft on them and answers what others ask about them. ctx ends before Close is called.
@@ -108,6 +112,7 @@ func (n *Node) start() (err error) {
 	}
 	snapshots, err := storage.OpenSnapshots(dir, keptSnapshots, n.log)
 	if err == nil {
+		snapshots.LeaveRoomFor(n.store)
 		err = storage.CheckStart(n.store, snapshots)
 	}
 	n.kept = snapshots
@@ -126,17 +131,32 @@ func (n *Node) start() (err error) {
 	n.wire = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.cfg.Transport.RaftLayer(), MaxPool: connectionPool, Timeout: rpcTimeout, Logger: logger,
 	})
-	n.Raft, err = raft.NewRaft(n.config(logger), sealedOff{n.fsm, n, snapshots}, parking{cache, n}, n.store, installs{snapshots, n}, newWire(n, n.wire))
-	if err != nil {
+	if err := n.startRaft(logger, cache); err != nil {
 		return errors.Join(fmt.Errorf("starting raft: %w", err), n.wire.Close(), n.store.Close())
 	}
 	_, restored := n.ends()
 	n.dropSuperseded(restored) // the node may have stopped right after it took that snapshot
 	close(n.running)
 	n.RegisterObserver(raft.NewObserver(nil, false, n.observe))
-	n.store.Arm()
 	go n.snapshotWhenDue()
 	return nil
+}
+
+// panicAsError is deferred around the calls of Raft's that read a directory. They panic with the error of a disk.
+func panicAsError(err *error) {
+	p := recover()
+	failure, isError := p.(error)
+	if _, isBug := p.(runtime.Error); isBug || p != nil && !isError {
+		panic(p)
+	}
+	*err = cmp.Or(failure, *err)
+}
+
+func (n *Node) startRaft(logger hclog.Logger, cache *raft.LogCache) (err error) {
+	defer panicAsError(&err)
+	n.Raft, err = raft.NewRaft(n.config(logger), sealedOff{n.fsm, n, n.kept}, parking{cache, n}, n.store, installs{n.kept, n}, newWire(n, n.wire))
+	n.store.Arm()
+	return err
 }
 
 func (n *Node) config(logger hclog.Logger) *raft.Config {

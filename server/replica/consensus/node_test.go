@@ -139,6 +139,22 @@ func TestAppliedEntriesAreNotCutOff(t *testing.T) {
 	}
 }
 
+// Nor when that is all that the log has.
+func TestAppliedEntriesAfterASnapshotAreNotCutOff(t *testing.T) {
+	a := startAlone(t, t.TempDir())
+	covered := a.write()
+	if err := a.Snapshot().Error(); err != nil {
+		t.Fatal(err)
+	}
+	index := a.write()
+	if err := a.entries.DeleteRange(0, covered); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.parking().DeleteRange(covered+1, index); rpc.KindOf(err) != rpc.KindQuarantined {
+		t.Fatalf("cutting off an applied entry: %v", err)
+	}
+}
+
 // A leader that got no answer sends its snapshot again, and goes on only when that is taken.
 func TestSnapshotIsTakenAgain(t *testing.T) {
 	a := startAlone(t, t.TempDir())
@@ -181,4 +197,16 @@ func TestUnreadableEntry(t *testing.T) {
 	a.until("the node says so", func() bool { return a.Trouble() != nil })
 	a.stop()
 	<-parked
+}
+
+// A node's own snapshot may end where one did that a leader sent.
+func TestOwnSnapshotWithTheEndOfALeaders(t *testing.T) {
+	a := startAlone(t, t.TempDir())
+	a.offered.Store(logEnd{Term: a.CurrentTerm(), Index: a.write()}, true)
+	done := make(chan error, 1)
+	go func() { done <- a.Snapshot().Error() }()
+	a.until("the snapshot is made", func() bool { return len(done) > 0 })
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
 }

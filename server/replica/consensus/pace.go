@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/beat"
 )
 
 // Raft has one timer, CommitTimeout, for three things: telling followers of commits, sending the next entries to one that is behind, and
 // asking again when nothing happened. Short, it keeps an idle cluster busy; long, every change waits for it. So it stays short, and the
-// pipelines do the rest: they tell of a commit at once, and hold Raft's next call back while there is nothing to say. Heartbeats go their own way.
+// pipelines do the rest: they tell of a commit at once, and hold Raft's next call back while there is nothing to say. Heartbeats go their own way (pulse.go).
 
 const restLimit = time.Second // a pipeline that rests sends after so long anyway
 
@@ -75,7 +77,7 @@ func newPaced(p *pipeline, pace *pace) *paced {
 // AppendEntries implements raft.AppendPipeline.
 func (p *paced) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if stirred := p.pace.stirs.next(); len(q.Entries) == 0 && p.settled() {
-		limit := time.NewTimer(restLimit)
+		limit := time.NewTimer(beat.Until(restLimit))
 		defer limit.Stop()
 		select {
 		case <-stirred:

@@ -41,7 +41,8 @@ func Recover(dir *storage.Dir, do bool) (Recovery, error) {
 	return r, errors.Join(err, log.Close())
 }
 
-func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (Recovery, error) {
+func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, err error) {
+	defer panicAsError(&err)
 	snapshots, err := storage.OpenSnapshots(dir.RaftDir(), keptSnapshots, nil)
 	if err == nil {
 		err = storage.CheckStart(log, snapshots)
@@ -130,6 +131,8 @@ func whole(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, error) {
 			err = state.Restore(body)
 		}
 		from = max(from, kept[0].Index+1)
+	} else if err == nil && from > 1 {
+		err = errors.New("no snapshot leads to the log")
 	}
 	if err != nil {
 		return nil, err

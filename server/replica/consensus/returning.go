@@ -29,7 +29,7 @@ func newReturning(ctx context.Context, matters func(raft.ServerID, uint64) bool)
 
 // append makes a call of Raft's AppendEntries.
 func (t *returning) append(id raft.ServerID, q *raft.AppendEntriesRequest, call func() error) error {
-	if q.PrevLogEntry != 0 || q.PrevLogTerm != 0 || len(q.Entries) != 0 || q.LeaderCommitIndex != 0 { // no heartbeat, as Raft's transport tells them
+	if !isHeartbeat(q) {
 		return t.carry(id, q.Term, call)
 	}
 	err := call()

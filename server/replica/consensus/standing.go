@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -74,19 +75,9 @@ func (n *Node) ends() (log, snapshot logEnd) {
 func (n *Node) serveRecall(ctx context.Context, p transport.Peer, q recallRequest) (recallAnswer, error) {
 	answer, unsaved := n.memory.recall(p.NodeID, q)
 	if unsaved {
-		saved := make(chan error, 1)
-		go func() { saved <- n.memory.save(ctx) }() // a disk may hang, and this call must end
-		select {
-		case err := <-saved:
-			if err != nil {
-				return recallAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted: %v", p.Name, err)
-			}
-		case <-ctx.Done():
-			return recallAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted in time", p.Name)
+		if err := rpc.Within(ctx, func() error { return n.memory.save(ctx) }); err != nil { // a disk may hang, and this call must end
+			return recallAnswer{}, rpc.Errorf(rpc.KindDisk, "the start of node %s could not be noted: %v", p.Name, err)
 		}
-	}
-	if answer.Forgot {
-		n.log.Warn("a member came back with less than it had acknowledged: an old copy of its data directory was put back; it has no vote until it has caught up", "node", p.Name, "id", p.NodeID)
 	}
 	answer.NodeID, answer.End, answer.Term = n.id, n.end(), n.CurrentTerm()
 	return answer, nil
@@ -136,7 +127,7 @@ func (n *Node) Introduce() {
 	n.tellAll(told, true)
 	close(n.introduced)
 	last := n.cfg.Boot()
-	for transport.Pause(n.ctx, n.cfg.Remind) {
+	for every := n.cfg.Remind; beat.Wait(n.ctx, every); {
 		far := n.cfg.Boot()-last >= (remindEvery-1)*n.cfg.Remind
 		if far {
 			last = n.cfg.Boot()
@@ -145,7 +136,10 @@ func (n *Node) Introduce() {
 				n.log.Warn("what the others told of themselves could not be noted", "error", err)
 			}
 		}
-		n.tellAll(told, far)
+		every = n.cfg.Remind
+		if news := n.tellAll(told, far); far && !news && n.memory.doubt() == Sure {
+			every *= remindEvery
+		}
 		if n.memory.doubt() == Copied && n.Has(n.id) { // without an election nobody else would ask
 			ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 			if _, err := n.askVoters(ctx); err != nil {
@@ -156,8 +150,8 @@ func (n *Node) Introduce() {
 	}
 }
 
-// tellAll tells everyone who has not heard of this start; with far, also who has not heard how far this node is.
-func (n *Node) tellAll(told map[raft.Server]recallRequest, far bool) {
+// tellAll tells everyone who has not heard of this start; with far, also who has not heard how far this node is. It reports whether there was anyone.
+func (n *Node) tellAll(told map[raft.Server]recallRequest, far bool) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Ask)
 	defer cancel()
 	pace := n.memory.pace()
@@ -179,6 +173,7 @@ func (n *Node) tellAll(told map[raft.Server]recallRequest, far bool) {
 			told[s] = pace
 		}
 	}
+	return len(open) > 0
 }
 
 // others lists the other members, and who else is expected, by name.

@@ -25,8 +25,9 @@ func (s sealedOff) Restore(from io.ReadCloser) error {
 	if kept, err := s.snapshots.List(); err == nil && len(kept) > 0 { // the newest first
 		s.n.backlog.covered(s.n.backlog.applied.Load(), kept[0])
 		s.n.formed.Store(max(s.n.formed.Load(), kept[0].ConfigurationIndex))
-		if end := s.n.installing.Load(); end != nil && *end == (logEnd{kept[0].Term, kept[0].Index}) {
-			s.n.dropSuperseded(*end)
+		end := logEnd{kept[0].Term, kept[0].Index}
+		if _, offered := s.n.offered.Load(end); offered {
+			s.n.dropSuperseded(end)
 		}
 	}
 	return nil

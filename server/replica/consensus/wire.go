@@ -18,10 +18,12 @@ type wire struct {
 	n         *Node
 	calls     chan raft.RPC // what the others ask, votes judged
 	followers *returning
+	pulse     *pulse
 }
 
 func newWire(n *Node, t *raft.NetworkTransport) wire {
 	w := wire{NetworkTransport: t, n: n, calls: make(chan raft.RPC), followers: newReturning(n.ctx, n.leadsFollower)}
+	w.pulse = &pulse{gap: HeartbeatGap(n.cfg.Raft.HeartbeatTimeout)}
 	go w.screen()
 	return w
 }
@@ -38,21 +40,43 @@ func (w wire) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress)
 // AppendEntries implements raft.Transport.
 func (w wire) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	confine(q)
-	return w.followers.append(id, q, func() error {
-		return w.NetworkTransport.AppendEntries(id, incarnation(id, target), q, a)
+	follower := w.to(id, target)
+	call := func() error { return follower(q, a) }
+	err := w.followers.append(id, q, func() error {
+		if isHeartbeat(q) {
+			return w.pulse.send(w.n.ctx, id, call)
+		}
+		return call()
 	})
+	if err != nil {
+		return err
+	}
+	if mismatch := !a.Success && a.NoRetryBackoff; mismatch {
+		a.Success = w.n.hasAlready(follower, *q, a.LastLog, q.PrevLogEntry+uint64(len(q.Entries)))
+	}
+	return notStored(q, a)
+}
+
+func (w wire) to(id raft.ServerID, target raft.ServerAddress) ask {
+	return func(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
+		return w.NetworkTransport.AppendEntries(id, incarnation(id, target), q, a)
+	}
 }
 
 // InstallSnapshot implements raft.Transport.
 func (w wire) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
 	return w.followers.carry(id, q.Term, func() error {
+		if w.n.isPast(w.to(id, target), q) {
+			a.Term, a.Success = q.Term, true
+			return nil
+		}
 		return w.NetworkTransport.InstallSnapshot(id, incarnation(id, target), q, a, data)
 	})
 }
 
 // TimeoutNow implements raft.Transport.
-func (w wire) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
-	return w.NetworkTransport.TimeoutNow(id, incarnation(id, target), q, a)
+func (w wire) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+	return w.n.timeoutNow(raft.Server{ID: id, Address: target}, q)
 }
 
 // RequestVote implements raft.Transport.
@@ -92,6 +116,10 @@ func (w wire) screen() {
 			switch q := asked.Command.(type) {
 			case *raft.AppendEntriesRequest:
 				confine(q) // its leader may run an earlier release
+				if w.n.mayMissSnapshot(q) {
+					_, snapshot := w.n.ends()
+					meetAtSnapshot(q, snapshot)
+				}
 				w.pass(asked)
 			case *raft.RequestVoteRequest:
 				go w.judge(asked, w.sender(q.RPCHeader), logEnd{q.LastLogTerm, q.LastLogIndex}, &raft.RequestVoteResponse{})

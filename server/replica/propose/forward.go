@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
@@ -19,12 +20,28 @@ type Result struct {
 	Msg    string     `cbor:"5,keyasint,omitempty"`
 }
 
-// gathers reports whether the next batch should grow before it leaves. Every batch costs every node a write to its disk, whatever is in it.
-// So under load a small one does not follow larger ones, unless their answer is slow to come. A few callers never wait.
-func (pr *Proposer) gathers() bool {
+// How long a batch grows at most: while others are under way, and while none is.
+const (
+	gatherBehind = 40 * time.Millisecond
+	gatherAlone  = 3 * time.Millisecond
+)
+
+// gathers returns for how much longer the next batch should grow before it leaves. Every batch costs every node a write to its disk, whatever
+// is in it. So under load it waits for half of the callers: one half is answered while the other is replicated. A few callers never wait.
+func (pr *Proposer) gathers() time.Duration {
 	waiting, _ := pr.queue.depth()
 	underway := int(pr.underway.Load())
-	return underway >= maxForwards && waiting < underway && pr.cfg.Boot()-pr.forwarded < rpc.RetryGap
+	limit := gatherBehind
+	if underway == 0 {
+		limit = gatherAlone
+	}
+	if pr.callers = max(pr.callers, waiting+underway); waiting == 0 || pr.callers <= fewCallers || 2*waiting >= pr.callers {
+		return 0
+	}
+	if pr.gathering.IsZero() {
+		pr.gathering = time.Now()
+	}
+	return limit - time.Since(pr.gathering)
 }
 
 // forward sends a batch to the leader and settles it.

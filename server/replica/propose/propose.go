@@ -23,6 +23,7 @@ const (
 	maxQueued    = 4096      // transactions waiting on one node
 	maxFlights   = 8         // entries given to Raft and not yet applied
 	maxForwards  = 4         // batches on their way to the leader
+	fewCallers   = 4         // whose batches leave at once
 	forwardBytes = 512 << 10 // of one batch
 	forwardTxns  = 1024
 	entryBytes   = fsm.MaxCommand - fsm.BatchOverhead
@@ -59,7 +60,9 @@ type Proposer struct {
 	forwards chan struct{} // a token for each batch on its way to the leader
 
 	underway  atomic.Int64  // transactions in those batches
-	forwarded time.Duration // when the last one left, by Boot; the dispatcher's own
+	gathering time.Time     // since when the next one grows, or zero; the dispatcher's own
+	patience  time.Duration // until the next look at what could not be sent; the dispatcher's own
+	callers   int           // the most transactions at a time of late, which fades with each batch; the dispatcher's own
 }
 
 // New makes a Proposer that works until ctx ends, once Run is called.
@@ -163,11 +166,11 @@ func (pr *Proposer) dispatch() {
 		case <-pr.ctx.Done():
 			return
 		}
-		again = nil
+		again, pr.patience = nil, rpc.RetryGap
 		for pr.send() {
 		}
 		if pr.queue.waiting() {
-			again = time.After(rpc.RetryGap)
+			again = time.After(pr.patience)
 		}
 	}
 }
@@ -188,7 +191,11 @@ func (pr *Proposer) send() bool {
 		p.finish(fsm.Outcome{}, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", pr.cfg.Name))
 	}
 	leader := pr.cfg.Leader()
-	if leader == "" || leader == pr.cfg.Name || pr.gathers() {
+	if leader == "" || leader == pr.cfg.Name {
+		return false
+	}
+	if left := pr.gathers(); left > 0 {
+		pr.patience = min(pr.patience, left)
 		return false
 	}
 	select {
@@ -202,7 +209,7 @@ func (pr *Proposer) send() bool {
 		return false
 	}
 	pr.underway.Add(int64(len(batch)))
-	pr.forwarded = pr.cfg.Boot()
+	pr.gathering, pr.callers = time.Time{}, pr.callers*7/8
 	go func() {
 		pr.forward(leader, batch)
 		pr.underway.Add(-int64(len(batch)))
@@ -229,8 +236,12 @@ func (pr *Proposer) pack(stamp func() int64, batch []*pending) bool {
 	for i, p := range batch {
 		txns[i] = *p.txn
 	}
+	encode := fsm.EncodeBatch
+	if level.Taken(pr.cfg.FSM.View(), level.ShortBatches) {
+		encode = fsm.EncodeShortBatch
+	}
 	// Their bytes are at hand, but to encode them takes 0.2 µs each, and checks once more what no node could pass over in the log.
-	data, err := fsm.EncodeBatch(stamp(), txns)
+	data, err := encode(stamp(), txns)
 	if err != nil {
 		pr.settle(batch, rpc.Errorf(rpc.KindInvalid, "not a transaction: %v", err), false)
 		return true

@@ -178,7 +178,7 @@ func TestForwardsDoNotHoldUpALeader(t *testing.T) {
 	})
 }
 
-func TestSmallBatchWaitsBehindLargerOnes(t *testing.T) {
+func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun, sent, answer := time.Now(), make(chan int, 100), make(chan struct{})
 		pr := New(t.Context(), Config{
@@ -209,17 +209,28 @@ func TestSmallBatchWaitsBehindLargerOnes(t *testing.T) {
 				t.Fatalf("batches of %v left, want %v", got, want)
 			}
 		}
-		come(10, 10)
+		come(16, 16)
+		come(15)
+		come(1, 16) // half of the callers
 		come(1)
-		answer <- struct{}{}
-		come(0, 1) // nothing is under way any more
-		come(9, 9)
-		come(9)
-		come(1, 10) // as many as are under way
-		come(1)
-		<-time.After(rpc.RetryGap)
-		if synctest.Wait(); len(sent) != 1 {
-			t.Error("the leader is slow and nobody else comes, and the batch still waits")
+		<-time.After(gatherBehind - 1)
+		come(0)
+		<-time.After(1)
+		come(0, 1) // the leader is slow and nobody else comes
+		for range 3 {
+			answer <- struct{}{}
 		}
+		come(0)
+		come(1) // the others were just answered, and may come again
+		<-time.After(gatherAlone)
+		come(0, 1)
+		for range 12 { // they do not
+			answer <- struct{}{}
+			if err := pr.queue.push(false, newPending(nil, nil)); err != nil {
+				t.Fatal(err)
+			}
+			<-sent
+		}
+		come(1, 1)
 	})
 }

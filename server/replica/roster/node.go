@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"slices"
+	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
@@ -84,6 +85,24 @@ func Find(v *fsm.View, name string) (n Node, revision uint64, ok bool) {
 	}
 	n, err := decodeNode(rec.Body)
 	return n, rec.Revision, err == nil
+}
+
+// Cache keeps what All returned last. The zero value is ready.
+type Cache struct{ last atomic.Pointer[cached] }
+
+type cached struct {
+	view  *fsm.View
+	nodes map[string]Node
+}
+
+// All is the function All, whose result must not be changed.
+func (c *Cache) All(v *fsm.View) map[string]Node {
+	last := c.last.Load()
+	if last == nil || last.view != v {
+		last = &cached{v, All(v)}
+		c.last.Store(last)
+	}
+	return last.nodes
 }
 
 // All returns every node record by name.

@@ -73,3 +73,15 @@ func Handle[Q, A any](t *transport.Transport, method string, h func(context.Cont
 
 // RetryGap is the time between two attempts at what another node may do by then.
 const RetryGap = 20 * time.Millisecond
+
+// Within runs f, and leaves it to itself when ctx ends.
+func Within(ctx context.Context, f func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- f() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

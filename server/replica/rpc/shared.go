@@ -17,8 +17,9 @@ type Shared[T any] struct {
 	f   func(ctx context.Context) (T, error)
 
 	mu      sync.Mutex
-	running bool     // guarded by mu
-	next    *shot[T] // guarded by mu: not begun; nil when nobody waits
+	running bool      // guarded by mu
+	next    *shot[T]  // guarded by mu: not begun; nil when nobody waits
+	begun   time.Time // of the last run; belongs to who is running
 }
 
 // shot is one run; value and err are set when done is closed.
@@ -55,20 +56,20 @@ func (g *Shared[T]) Ask(ctx context.Context) (T, error) {
 }
 
 func (g *Shared[T]) runAll() {
-	for {
+	for more := true; more; {
+		if rest := g.gap - time.Since(g.begun); rest > 0 {
+			transport.Pause(g.ctx, rest) // closing: those who still wait get the context's error from f
+		}
 		g.mu.Lock()
 		s := g.next
 		g.next = nil
-		g.running = s != nil
 		g.mu.Unlock()
-		if s == nil {
-			return
-		}
-		begun := time.Now()
+		g.begun = time.Now()
 		s.value, s.err = g.f(g.ctx)
 		close(s.done)
-		if rest := g.gap - time.Since(begun); rest > 0 && !transport.Pause(g.ctx, rest) {
-			continue // closing: those who still wait get the context's error from f
-		}
+		g.mu.Lock()
+		more = g.next != nil
+		g.running = more
+		g.mu.Unlock()
 	}
 }

@@ -140,7 +140,7 @@ func (d *cluster) unsealNode(ctx context.Context, n int) error {
 				return fmt.Errorf("node-%d is up and sealed: %s", n, d.superseded())
 			}
 		}
-		timer := time.NewTimer(50 * time.Millisecond)
+		timer := time.NewTimer(10 * time.Millisecond)
 		select {
 		case <-ctx.Done():
 			timer.Stop()

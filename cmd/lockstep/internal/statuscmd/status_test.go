@@ -264,6 +264,11 @@ func TestBears(t *testing.T) {
 	if want := []string{"b has no vote yet", "c has no vote: an operator took it", "1 node votes: no node may fail"}; !slices.Equal(r.Warnings, want) || !strings.HasSuffix(r.Findings[1].Advice, "'lockstep operator promote c'") {
 		t.Errorf("%+v", r.Findings)
 	}
+	r = &status.Report{}
+	r.JudgeMembers([]kms.Member{member("a", true, true), member("b", true, true), {Name: "c", Replica: true, Voter: true, Healthy: true}, {Name: "d", Replica: true}})
+	if !slices.Equal(r.Warnings, []string{"c is set to be a replica, but still votes"}) || !strings.Contains(r.Findings[0].Advice, "restart c without") {
+		t.Errorf("%+v", r.Findings)
+	}
 }
 
 func mustParse(t testing.TB, text string, at time.Time) *status.Sample {
@@ -280,6 +285,7 @@ func FuzzSample(f *testing.F) {
 	f.Add([]byte("lockstep_sealed 1\n"), []byte("lockstep_sealed 0\n"))
 	f.Add([]byte(wellText), []byte(wellText))
 	f.Add([]byte("# TYPE lockstep_request_duration_seconds histogram\nlockstep_request_duration_seconds_bucket{le=\"NaN\"} NaN\n"), []byte("lockstep_lag_seconds -Inf\n"))
+	f.Add([]byte("# TYPE a histogram\nb 1\n{a,c=\"d\"} 1\n"), []byte(wellText))
 	f.Fuzz(func(t *testing.T, one, two []byte) {
 		before, err := status.Parse(one, time.Unix(1, 0))
 		now, err2 := status.Parse(two, time.Unix(2, 0))

@@ -1,0 +1,102 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Host is a place with a network of its own.
+type Host struct {
+	IP    string
+	Start func(*exec.Cmd) error
+	Dial  func(ctx context.Context, address string) (net.Conn, error)
+}
+
+// Move stops a cluster that StartDev started, and starts each node again on a host. The nodes reach each other by the hosts' addresses. A node's
+// API stays on the loopback of its host, where Call finds it; Command and Load do not.
+func (c *Cluster) Move(ctx context.Context, hosts []Host) error {
+	c.dev.Stop()
+	c.dev, c.hosts = nil, hosts
+	c.client.Transport = &http.Transport{DialContext: c.dialOnHost(slices.Clone(c.Nodes))}
+	var moves []string
+	for i, h := range hosts {
+		peerPort := fmt.Sprint(":", c.basePort+100+i)
+		moves = append(moves, "127.0.0.1"+peerPort, h.IP+peerPort)
+	}
+	for i := range c.Nodes {
+		text, err := os.ReadFile(c.config(i))
+		if err == nil {
+			err = os.WriteFile(c.config(i), []byte(strings.NewReplacer(moves...).Replace(string(text))), 0o600)
+		}
+		if err == nil {
+			err = c.startOnHost(ctx, i)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for i := range c.Nodes {
+		if err := c.unseal(ctx, i); err != nil {
+			return err
+		}
+	}
+	return c.AwaitReady(ctx)
+}
+
+func (c *Cluster) dialOnHost(nodes []Node) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		i := slices.IndexFunc(nodes, func(n Node) bool { return n.Address() == address })
+		if i < 0 {
+			return nil, fmt.Errorf("%s is no node", address)
+		}
+		return c.hosts[i].Dial(ctx, address)
+	}
+}
+
+func (c *Cluster) config(i int) string {
+	return filepath.Join(c.kept, fmt.Sprint("node-", i), "config.yaml")
+}
+
+func (c *Cluster) startOnHost(ctx context.Context, i int) error {
+	log, err := os.Create(filepath.Join(filepath.Dir(c.config(i)), "server.log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	p, err := startBy(ctx, func(cmd *exec.Cmd) error {
+		cmd.Stderr = log
+		return c.hosts[i].Start(cmd)
+	}, c.program, "server", "--config", c.config(i))
+	if err == nil {
+		c.servers, c.Nodes[i].PID = append(c.servers, p), p.PID()
+	}
+	return err
+}
+
+// unseal gives shares to a node on a host until it serves.
+func (c *Cluster) unseal(ctx context.Context, i int) error {
+	n := c.Nodes[i]
+	p := c.servers[slices.IndexFunc(c.servers, func(p *Process) bool { return p.PID() == n.PID })]
+	var last error
+	err := p.Await(ctx, func() bool {
+		var h Health
+		if h, last = c.Health(ctx, n); h.Sealed && h.Initialized {
+			for _, share := range c.Shares() {
+				last = c.Call(ctx, http.MethodPost, n.URL+"/v1/sys/unseal", fmt.Sprintf(`{"share":%q}`, share), new(struct{}))
+			}
+		}
+		return h.Serves
+	})
+	if err != nil {
+		return fmt.Errorf("node-%d: %w", i, errors.Join(err, last))
+	}
+	return nil
+}

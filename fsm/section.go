@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math"
+	"slices"
+)
+
+// section is one of a snapshot that is being read. Decoding it needs nothing but its bytes, so several are decoded at a time.
+type section struct {
+	number  uint32
+	raw     []byte // head | payload | hash
+	err     error
+	records []readRecord
+	memos   []readMemo
+	hasher
+}
+
+type readRecord struct {
+	kind Kind
+	id   ID
+	*entry
+	hash [32]byte // for the digest
+}
+
+type readMemo struct {
+	*memo
+	hash [32]byte
+}
+
+func (s *section) kind() byte { return s.raw[0] }
+
+func (s *section) payload() *reader {
+	return &reader{data: s.raw[sectionHead : len(s.raw)-sha256.Size]}
+}
+
+// read puts the next section of r into s, whose memory it uses again.
+func (s *section) read(r io.Reader, number uint32) *section {
+	s.number, s.records, s.memos = number, s.records[:0], s.memos[:0]
+	s.raw = slices.Grow(s.raw[:0], sectionHead)[:sectionHead]
+	if _, s.err = io.ReadFull(r, s.raw); s.err != nil {
+		return s
+	}
+	length := binary.BigEndian.Uint32(s.raw[5:])
+	if binary.BigEndian.Uint32(s.raw[1:]) != number || length == 0 || length > sectionMax {
+		s.err = errors.New("its head is damaged")
+		return s
+	}
+	rest := int(length) + sha256.Size
+	s.raw = slices.Grow(s.raw, rest)[:sectionHead+rest]
+	_, s.err = io.ReadFull(r, s.raw[sectionHead:])
+	return s
+}
+
+// decode checks the hash, and decodes records and memos.
+func (s *section) decode() *section {
+	switch end := len(s.raw) - sha256.Size; {
+	case s.err != nil:
+	case sha256.Sum256(s.raw[:end]) != [32]byte(s.raw[end:]):
+		s.err = errors.New("its hash does not match")
+	case s.kind() == sectionRecords:
+		s.err = s.payload().all(s.record)
+	case s.kind() == sectionMemory:
+		s.err = s.payload().all(s.memo)
+	}
+	return s
+}
+
+// all reads values until none is left.
+func (r *reader) all(read func(*reader) error) error {
+	for len(r.data) > 0 {
+		if err := read(r); err != nil {
+			return err
+		}
+	}
+	return r.err
+}
+
+func (s *section) record(r *reader) error {
+	r.tuple(8)
+	kind := Kind(r.uint(math.MaxUint8))
+	id := ID(r.bytes(1, MaxID))
+	revision := r.uint(maxRevision)
+	term := uint32(r.uint(math.MaxUint32))
+	deleted := r.bool()
+	stamp := int64(r.uint(maxTime))
+	body := r.bytes(1, MaxBody)
+	scopes := readList(r, MaxScopes, (*ScopeID).read)
+	if r.err != nil {
+		return r.err
+	}
+	if err := checkRecord(kind, id, revision, term, body, scopes); err != nil {
+		return err
+	}
+	if deleted && len(scopes) > 0 {
+		return errors.New("a tombstone is in a scope")
+	}
+	e := newEntry(revision, term, deleted, stamp, body, scopes)
+	s.records = append(s.records, readRecord{kind, id, e, s.hashRecord(kind, id, e)})
+	return nil
+}
+
+func (s *section) memo(r *reader) error {
+	r.tuple(6)
+	m := new(memo)
+	r.fixed(m.id[:])
+	r.fixed(m.request[:])
+	m.index = r.uint(math.MaxUint64)
+	m.stamp = int64(r.uint(maxTime))
+	m.long = r.bool()
+	m.refs = readList(r, MaxWrites, (*Ref).read)
+	if r.err != nil {
+		return r.err
+	}
+	s.memos = append(s.memos, readMemo{m, s.hashMemo(m)})
+	return each(m.refs, func(ref *Ref) error { return checkRef(ref.Kind, ref.ID) })
+}
+
+func (r *Ref) read(d *reader) {
+	d.tuple(2)
+	r.Kind = Kind(d.uint(math.MaxUint8))
+	r.ID = ID(d.bytes(1, MaxID))
+}

@@ -1,0 +1,111 @@
+package consensus
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/storage"
+)
+
+// flip damages a snapshot's file at so many hundredths of its length.
+func (a *alone) flip(m *raft.SnapshotMeta, percent int) {
+	path := filepath.Join(a.cfg.Dir.RaftDir(), "snapshots", m.ID+".snap")
+	content, err := os.ReadFile(path)
+	if err == nil {
+		content[len(content)*percent/100] ^= 1
+		err = os.WriteFile(path, content, 0o600)
+	}
+	if err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+// sends picks a snapshot as a leader does, and returns its index or 0.
+func (a *alone) sends() uint64 {
+	store := installs{a.kept, a.Node}
+	if all, _ := store.List(); len(all) > 0 {
+		if meta, state, err := store.Open(all[0].ID); err == nil && state.Close() == nil {
+			return meta.Index
+		}
+	}
+	return 0
+}
+
+func TestLeaderSendsTheSnapshotThatItStartedFrom(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	a := startAlone(t, dir)
+	older, newer := a.saveAfter(1), a.saveAfter(1)
+	a.stop()
+	a.flip(newer, 90)
+	if got := startAlone(t, dir).sends(); got != older.Index {
+		t.Errorf("it sends the snapshot at %d, want %d", got, older.Index)
+	}
+}
+
+func TestSnapshotThatGoesBadIsWrittenAnew(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, filepath.Join(t.TempDir(), "data"))
+	a.saveAfter(1)
+	for _, where := range []int{0, 90} { // in its metadata, in its state
+		newest := a.saveAfter(1)
+		a.flip(newest, where)
+		a.until("it has a snapshot to send", func() bool { return a.sends() == newest.Index })
+		a.until("the damaged file is gone", func() bool { _, _, err := a.kept.Open(newest.ID); return os.IsNotExist(err) })
+		if kept, _ := a.kept.List(); len(kept) != keptSnapshots {
+			t.Errorf("%d intact snapshots are kept", len(kept))
+		}
+	}
+}
+
+type termless struct{ storage.Store }
+
+func (s termless) Set(key, value []byte) error {
+	if string(key) == "CurrentTerm" {
+		return syscall.EIO
+	}
+	return s.Store.Set(key, value)
+}
+
+func TestDiskThatFailsDuringTheStartIsAnError(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, filepath.Join(t.TempDir(), "data"))
+	a.stop()
+	cfg := a.cfg
+	cfg.Log.Wrap = func(s storage.Store) storage.Store { return termless{s} }
+	if _, err := Open(t.Context(), cfg); !strings.Contains(fmt.Sprint(err), syscall.EIO.Error()) {
+		t.Errorf("a start: %v", err)
+	}
+	log, err := storage.OpenLog(cfg.Dir.RaftDir(), cfg.Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if _, err := recoverLog(cfg.Dir, log, false); !strings.Contains(fmt.Sprint(err), syscall.EIO.Error()) {
+		t.Errorf("a recovery: %v", err)
+	}
+}
+
+// A recovery moves the whole log into a snapshot.
+func TestOlderSnapshotDoesNotStandInForThatOfARecovery(t *testing.T) {
+	t.Parallel()
+	for _, where := range []int{0, 90} {
+		a := startAlone(t, filepath.Join(t.TempDir(), "data"))
+		a.saveAfter(1)
+		a.write()
+		a.stop()
+		if _, err := Recover(a.cfg.Dir, true); err != nil {
+			t.Fatal(err)
+		}
+		a.flip(a.newest(), where)
+		if _, err := Recover(a.cfg.Dir, false); !strings.Contains(fmt.Sprint(err), "does not reach") {
+			t.Fatalf("the directory opens without its last write: %v", err)
+		}
+	}
+}

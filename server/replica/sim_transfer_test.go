@@ -1,0 +1,51 @@
+package replica
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(c *simCluster, name string){
+		"dead and behind": func(c *simCluster, name string) {
+			c.kill(name)
+			c.write("without it")
+			time.Sleep(time.Second)
+		},
+		"silent and up to date": func(c *simCluster, name string) { c.cut(name, true, true, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, 3, func(c *simCluster) {
+				c.run()
+				leader := c.settled()
+				away := c.others(leader)[0]
+				to := raft.Server{ID: raft.ServerID(away.r.nodeID), Address: raft.ServerAddress(away.name)}
+				c.writeEverywhere("before")
+				lose(c, away.name)
+				for range 2 {
+					if leader.r.raft.Transfer(context.Background(), to) == nil {
+						c.t.Fatal("a node that is away has taken over")
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				if err := leader.r.raft.Barrier(time.Second).Error(); err != nil {
+					c.t.Fatalf("the leader takes no entry: %v", err)
+				}
+				c.kill(away.name) // with the requests that are on their way
+				c.heal()
+				c.whole()
+				if leader = c.settled(); leader == away { // a request that was still dialing may have caused an election
+					other := c.others(away)[0]
+					to = raft.Server{ID: raft.ServerID(other.r.nodeID), Address: raft.ServerAddress(other.name)}
+				}
+				if err := leader.r.raft.Transfer(context.Background(), to); err != nil {
+					c.t.Fatalf("once it is back: %v", err)
+				}
+			})
+		})
+	}
+}
