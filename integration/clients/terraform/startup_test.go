@@ -66,9 +66,9 @@ func TestStartUp(t *testing.T) {
 			})
 		}
 	}
-	wrong := configuration(p.c, id, "x"+secret[1:])
+	wrong := configuration(p.c, id, readerSecret)
 	if _, _, diags := awsbase.GetAwsConfig(t.Context(), wrong); !diags.HasError() {
-		t.Error("the provider starts with a wrong secret")
+		t.Error("the provider starts with the secret of another key")
 	}
 }
 
