@@ -1,0 +1,113 @@
+// Command chaos runs random schedules of faults against whole clusters and prints one summary. docs/reliability.md is the manual.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"syscall"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos"
+)
+
+type options struct {
+	schedules, workers int
+	seed               uint64
+	limit, shorten     time.Duration
+	ledger, out        string
+	repeat, plant      string
+	real               bool
+}
+
+// player plays one schedule after the other. An error means that it could not, not that the cluster did wrong.
+type player interface {
+	play(ctx context.Context, s chaos.Schedule) (outcome, error)
+	close()
+}
+
+// outcome is a result, with the trace if a rule was broken.
+type outcome struct {
+	chaos.Result
+	Trace string
+}
+
+var errViolated = errors.New("a promise was broken")
+
+func main() {
+	if os.Getenv(workerVariable) != "" {
+		work()
+	}
+	var o options
+	flag.IntVar(&o.schedules, "schedules", 0, "how many to run (default 200, or as many as -for allows)")
+	flag.DurationVar(&o.limit, "for", 0, "stop after this long, such as 8h")
+	flag.Uint64Var(&o.seed, "seed", 0, "the first seed (default 1, or the next one by the ledger)")
+	flag.IntVar(&o.workers, "workers", runtime.NumCPU(), "schedules at a time")
+	flag.StringVar(&o.ledger, "ledger", "", "`file` in which runs of the same code add up")
+	flag.StringVar(&o.out, "out", "chaos-failures", "`directory` for schedules that fail, and their traces")
+	flag.StringVar(&o.repeat, "repeat", "", "run the schedule in this `file` until it fails")
+	flag.DurationVar(&o.shorten, "shorten", 2*time.Minute, "time for shortening the first failure of each rule")
+	flag.BoolVar(&o.real, "real", false, "run real processes in network namespaces, in real time; needs root on Linux")
+	flag.StringVar(&o.plant, "plant", "", "plant the bug of this `name`, or all in turn, and run until it is caught")
+	flag.Parse()
+	if flag.NArg() > 0 || o.workers < 1 || o.schedules < 0 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, o)
+	if stop(); err != nil {
+		fmt.Fprintln(os.Stderr, "chaos:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, o options) error {
+	if o.plant != "" {
+		return runPlanted(ctx, o)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	s := search{options: o, schedule: chaos.Random, newPlayer: func() player { return &worker{binary: self} }}
+	if o.schedules == 0 && o.limit == 0 {
+		s.schedules = 200
+	}
+	if o.repeat != "" {
+		text, err := os.ReadFile(o.repeat)
+		if err != nil {
+			return err
+		}
+		kept, err := chaos.Parse(string(text))
+		if err != nil {
+			return fmt.Errorf("%s: %w", o.repeat, err)
+		}
+		s.schedule, s.firstOnly, o.ledger = func(uint64) chaos.Schedule { return kept }, true, ""
+	}
+	book, err := openLedger(o.ledger, o.real)
+	if err != nil {
+		return err
+	}
+	if s.seed, err = book.firstSeed(o.seed); err != nil {
+		return err
+	}
+	if o.real {
+		env, remove, err := prepareReal()
+		if err != nil {
+			return err
+		}
+		defer remove()
+		s.newPlayer = func() player { return &worker{binary: self, env: env} }
+	}
+	done, err := s.run(ctx)
+	err = errors.Join(err, book.add(done))
+	if book.print(os.Stdout); len(done.Failed) > 0 {
+		return errors.Join(err, errViolated)
+	}
+	return err
+}

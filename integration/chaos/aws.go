@@ -1,0 +1,83 @@
+package chaos
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	signer "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// awsRefusals are the exceptions that say something about the state. A signature can also be refused because a clock is off.
+var awsRefusals = map[string]kms.Code{
+	"NotFoundException": kms.CodeNotFound, "DisabledException": kms.CodeKeyDisabled,
+	"AccessDeniedException": kms.CodeAccessDenied, "InvalidCiphertextException": kms.CodeInvalidCiphertext,
+}
+
+// callAWS makes one call at the AWS door.
+func (r *run) callAWS(ctx context.Context, n *node, who *identity, operation string, request AWSMessage) (AWSMessage, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, own := r.world.(AWSClient)
+	if !own {
+		c = signed{r.http}
+	}
+	begin := r.now()
+	a, err := c.CallAWS(ctx, AWSCall{Endpoint: n.api, CAFile: filepath.Join(r.certs, transport.CACertFile),
+		AccessKeyID: who.id, Secret: who.secret, Operation: operation, Request: request})
+	if err == nil && a.Error != "" {
+		err = kms.Errorf(cmp.Or(awsRefusals[a.Error], kms.CodeUnavailable), "%s", a.Error)
+	}
+	if r.answered(n, begin, a.RequestID, err); err == nil {
+		r.count("call done-at-AWS-door")
+	}
+	return a.AWSMessage, err
+}
+
+// signed is the least AWSClient: HTTP, and the signer of AWS's SDK.
+type signed struct{ *http.Client }
+
+// CallAWS implements AWSClient.
+func (s signed) CallAWS(ctx context.Context, c AWSCall) (AWSAnswer, error) {
+	body, err := json.Marshal(c.Request)
+	if err != nil {
+		return AWSAnswer{}, err
+	}
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, c.Endpoint+"/", bytes.NewReader(body))
+	if err != nil {
+		return AWSAnswer{}, err
+	}
+	q.Header.Set("Content-Type", "application/x-amz-json-1.1")
+	q.Header.Set("X-Amz-Target", "TrentService."+c.Operation)
+	key := aws.Credentials{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.Secret}
+	if err := signer.NewSigner().SignHTTP(ctx, key, q, fmt.Sprintf("%x", sha256.Sum256(body)), "kms", "us-east-1", time.Now()); err != nil {
+		return AWSAnswer{}, err
+	}
+	got, err := s.Do(q)
+	if err != nil {
+		return AWSAnswer{}, err
+	}
+	defer got.Body.Close()
+	var a struct {
+		AWSMessage
+		Type string `json:"__type"`
+	}
+	if body, err = io.ReadAll(got.Body); err == nil {
+		err = json.Unmarshal(body, &a)
+	}
+	if got.StatusCode != http.StatusOK {
+		a.Type = cmp.Or(a.Type, got.Status)
+	}
+	return AWSAnswer{RequestID: got.Header.Get("X-Amzn-Requestid"), Error: a.Type, AWSMessage: a.AWSMessage}, err
+}

@@ -1,0 +1,91 @@
+package check
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// ops reads operations of a millisecond each: "SECOND VERB [VALUE] [unknown|failed|refused|final|all|bound]...; ...".
+func ops(text string) (all []Op) {
+	for one := range strings.SplitSeq(text, ";") {
+		words := strings.Fields(one)
+		at, _ := time.ParseDuration(words[0] + "s")
+		o := Op{Object: "x", Verb: Verb(words[1]), Outcome: Done, Begin: at, End: at + time.Millisecond}
+		for _, word := range words[2:] {
+			switch word {
+			case "unknown", "failed", "refused":
+				o.Outcome = Outcome(word)
+			case "final":
+				o.Final = true
+			case "all":
+				o.WaitAll = true
+			case "bound":
+				o.Object = Bound
+			default:
+				o.Value = word
+			}
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+func judge(t *testing.T, name string, h History, want Rule) {
+	t.Helper()
+	if got := h.Check(); len(got) > 1 || append(got, Violation{})[0].Rule != want {
+		t.Errorf("%s: %v, want %q", name, got, want)
+	}
+}
+
+func TestOperations(t *testing.T) {
+	const granted = "1 write 2s bound all; 2 write granted;"
+	for text, want := range map[string]Rule{
+		"1 write a; 2 read a":                              "",
+		"1 write a; 2 read; 3 read a final":                Linearizable,
+		"1 write a; 2 read final":                          Durable,
+		"1 write a failed; 2 read a":                       Linearizable,
+		"1 write a unknown; 2 read; 3 read a":              "",
+		"1 write a unknown; 2 read a; 3 write b; 4 read a": Linearizable,
+		"1 add; 2 read 2 final":                            Durable,
+		"1 create a; 2 create b":                           Linearizable,
+		"1 create a refused":                               Linearizable,
+		"1 create a; 2 create b refused; 3 change; 4 change refused; 5 read refused": "",
+		"1 write a; 2 backup; 3 write b; 4 restore; 5 read a":                        "",
+		"1 write a; 2 backup; 3 write b; 4 restore; 5 read b":                        Linearizable,
+
+		granted + "3 write; 4.9 use":                                       "",
+		granted + "3 write; 5.1 use":                                       Revocation,
+		granted + "3 write all; 3.1 use":                                   Revocation,
+		granted + "3 write unknown; 9 use":                                 "",
+		granted + "3 write all; 4 write granted unknown; 5 use":            "",
+		granted + "3 write 9s bound; 4 write 1s bound; 5 write; 12 use":    "",
+		granted + "3 write 9s bound; 4 write 1s bound; 5 write; 13.5 use":  Revocation,
+		granted + "3 write 9s bound; 4 write 1s bound all; 5 write; 7 use": Revocation,
+	} {
+		judge(t, text, History{Ops: ops(text)}, want)
+	}
+}
+
+func TestOtherRules(t *testing.T) {
+	const s = time.Second
+	restored := ops("2 backup; 4 restore")
+	judge(t, "from before the backup", History{Ops: restored, Decryptions: []Decryption{{Made: s, At: 5 * s, Wrong: "no"}}}, Decrypts)
+	judge(t, "under a key from before it", History{Ops: restored, Decryptions: []Decryption{{Made: 3 * s, At: 5 * s, Lasting: true, Wrong: "no"}}}, Decrypts)
+	judge(t, "from after the backup", History{Ops: restored, Decryptions: []Decryption{{Made: 3 * s, At: 5 * s, Wrong: "no"}}}, "")
+
+	user, stranger := Answer{RequestID: "1", Begin: 2 * s}, Answer{RequestID: "2", Begin: 2 * s, Stranger: true}
+	trail := func(t Trail, answers ...Answer) History {
+		return History{Answers: answers, Trails: map[string]Trail{"": t}}
+	}
+	judge(t, "recorded and counted", trail(Trail{Recorded: map[string]bool{"1": true}, Counted: 1}, user, stranger), "")
+	judge(t, "too few counted", trail(Trail{Counted: 1}, stranger, stranger), Audited)
+	judge(t, "a user is counted", trail(Trail{Counted: 1}, user), Audited)
+	judge(t, "lost with a kill", trail(Trail{Crashed: 3 * s}, user), Audited)
+	judge(t, "lost with the power", trail(Trail{Unsynced: 3 * s}, user), "")
+
+	judge(t, "one index", History{States: []State{{Index: 1}, {Index: 1, Digest: [32]byte{1}}}}, Agreement)
+	judge(t, "two indexes", History{States: []State{{Index: 1}, {Index: 2, Digest: [32]byte{1}}}}, "")
+	judge(t, "early level", History{LevelTaken: s, Upgraded: 2 * s}, Level)
+	judge(t, "stuck", History{Stuck: "no leader"}, Recovers)
+}

@@ -1,0 +1,116 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// object is the sequential model of one object. Linearizability is local, so objects are checked one by one.
+type object struct{ value, saved string }
+
+// step reports whether o could have had its outcome, and returns the object afterwards.
+func (s object) step(o Op) (bool, object) {
+	if o.Verb == Create && s.value != "" || o.Verb == Change && s.value == "" {
+		return o.Outcome != Done, s
+	}
+	switch o.Verb {
+	case Read:
+		return o.Value == s.value, s
+	case Add:
+		n, _ := strconv.Atoi(s.value)
+		s.value = Count(n + 1)
+	case Backup:
+		s.saved = s.value
+	case Restore:
+		s.value = s.saved
+	default:
+		s.value = o.Value
+	}
+	return o.Outcome != Refused, s
+}
+
+// Count is the value of an object after so many times Add.
+func Count(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.Itoa(n)
+}
+
+// latest is the last moment at which an operation can take effect.
+func (o Op) latest() time.Duration {
+	if o.Outcome == Unknown {
+		return math.MaxInt64
+	}
+	return o.End
+}
+
+func linearizable(ops []Op) bool {
+	history := make([]porcupine.Operation, len(ops))
+	for i, o := range ops {
+		history[i] = porcupine.Operation{Input: o, Call: int64(o.Begin), Return: int64(o.latest())}
+	}
+	return porcupine.CheckOperations(porcupine.Model{
+		Init: func() any { return object{} },
+		Step: func(s, o, _ any) (bool, any) { return s.(object).step(o.(Op)) },
+	}, history)
+}
+
+// objects returns the operations that may have changed or did show each object, in the order in which they began.
+func (h *History) objects() map[string][]Op {
+	all := map[string][]Op{}
+	var common []Op
+	for _, o := range h.Ops {
+		switch {
+		case o.Outcome == Failed, o.Verb == Use, o.Outcome == Unknown && (o.Verb == Read || o.Verb == Backup):
+		case o.Verb == Backup, o.Verb == Restore:
+			common = append(common, o)
+		default:
+			all[o.Object] = append(all[o.Object], o)
+		}
+	}
+	for name, ops := range all {
+		all[name] = append(ops, common...)
+		slices.SortStableFunc(all[name], func(a, b Op) int { return cmp.Compare(a.Begin, b.Begin) })
+	}
+	return all
+}
+
+// order looks for objects whose history has no linear order. A write is lost if the end is wrong even by the writes alone.
+func (h *History) order() (lost, disordered string) {
+	objects := h.objects()
+	for _, name := range slices.Sorted(maps.Keys(objects)) {
+		ops := objects[name]
+		if linearizable(ops) {
+			continue
+		}
+		writes := slices.DeleteFunc(slices.Clone(ops), func(o Op) bool { return o.Verb == Read && !o.Final })
+		if !linearizable(writes) && linearizable(slices.DeleteFunc(slices.Clone(writes), func(o Op) bool { return o.Final })) {
+			lost = cmp.Or(lost, fmt.Sprintf("%s does not end as its changes say:%s", name, contradiction(writes)))
+		} else {
+			disordered = cmp.Or(disordered, fmt.Sprintf("no order explains %s:%s", name, contradiction(ops)))
+		}
+	}
+	return lost, disordered
+}
+
+// contradiction shows the last operations of the shortest beginning of a history that cannot be explained.
+func contradiction(ops []Op) string {
+	end := 1
+	for busy := ops[0].End; end < len(ops) && (ops[end].Begin <= busy || linearizable(ops[:end])); end++ {
+		busy = max(busy, ops[end].End)
+	}
+	var text strings.Builder
+	for _, o := range ops[max(0, end-12):end] {
+		fmt.Fprintf(&text, "\n  %v", o)
+	}
+	return text.String()
+}

@@ -1,0 +1,75 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// defaultBound holds until an operator sets another one. No run sets a longer one.
+const defaultBound = time.Minute
+
+// usedTooLate looks for a use that began when a revocation was binding, and that no later grant can explain.
+func (h *History) usedTooLate() string {
+	objects := h.objects()
+	for _, use := range h.Ops {
+		if use.Verb != Use || use.Outcome != Done {
+			continue
+		}
+		right := objects[use.Object]
+		for _, revoked := range right {
+			if revoked.Verb != Write || revoked.Value != Revoked || revoked.Outcome != Done || use.Begin <= revoked.End {
+				continue
+			}
+			regranted := slices.ContainsFunc(right, func(o Op) bool {
+				return (o.Verb == Restore || o.Verb == Write && o.Value == Granted) && o.latest() >= revoked.Begin && o.Begin <= use.End
+			})
+			if from := binding(revoked, objects[Bound]); !regranted && use.Begin > from {
+				return fmt.Sprintf("a revocation that binds from %.4f on is not honoured:\n  %v\n  %v", from.Seconds(), revoked, use)
+			}
+		}
+	}
+	return ""
+}
+
+// binding returns when the last lease ends that a node can have taken before a revocation. A node that has not heard of a lower bound
+// keeps the lease that it has, unless the operator waited for all.
+func binding(revoked Op, bounds []Op) time.Duration {
+	from := revoked.End
+	if revoked.WaitAll {
+		return from
+	}
+	for _, set := range append([]Op{{Verb: Write}}, bounds...) {
+		if set.Verb != Write && set.Verb != Restore || set.Begin > revoked.End {
+			continue
+		}
+		lease, err := time.ParseDuration(set.Value)
+		if err != nil { // at the beginning, and after a restore
+			lease = defaultBound
+		}
+		lease += lease / 1000 // on a clock that runs slow
+		end := revoked.End + lease
+		for _, next := range bounds {
+			switch {
+			case next.Verb != Write || next.Outcome != Done || next.Begin <= set.latest() || next.End > revoked.Begin:
+			case next.WaitAll:
+				end = 0
+			default:
+				end = min(end, next.End+lease)
+			}
+		}
+		from = max(from, end)
+	}
+	return from
+}
+
+// Binds returns from when on a revocation must be honoured everywhere, by the history so far.
+func (h *History) Binds(revoked Op) time.Duration {
+	var bounds []Op
+	for _, o := range h.Ops {
+		if o.Outcome != Failed && (o.Object == Bound || o.Verb == Restore) {
+			bounds = append(bounds, o)
+		}
+	}
+	return binding(revoked, bounds)
+}

@@ -1,0 +1,126 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// reachAll makes a change and has every member confirm that it is up to date.
+func (u *users) reachAll(ctx context.Context) error {
+	_, err := u.root.at(u.seats[0]).UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionRequest{KeyID: u.probe, Description: u.unique()})
+	for _, n := range u.members() {
+		if err == nil {
+			_, err = u.root.at(n).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: u.probe})
+		}
+	}
+	return err
+}
+
+// lastLook reads everything at every member, when the cluster is whole and the users have gone.
+func (u *users) lastLook(ctx context.Context) error {
+	errs := []error{u.compareStates(ctx)}
+	for _, r := range u.rights {
+		errs = append(errs, u.lastUse(ctx, r))
+		if r.kind == "key-state" { // or its ciphertexts would be refused
+			errs = append(errs, u.insist(ctx, u.rng, 1, &check.Op{Object: r.kind, Verb: check.Write, Value: check.Granted}, r.set(true)))
+		}
+	}
+	for _, n := range u.members() {
+		for _, object := range []string{description, rotations, alias} {
+			if err := u.read(ctx, n, check.Op{Object: object, Final: true}); outcome(err) != check.Refused {
+				errs = append(errs, err)
+			}
+		}
+		if err := errors.Join(errs...); err != nil {
+			return err
+		}
+		errs = append(errs, u.countKeys(ctx, n), u.decryptAll(ctx, n))
+	}
+	op := check.Op{Object: sharesObject, Verb: check.Read, Node: u.seats[0].name, Begin: u.now(), Final: true}
+	set, err := u.unseal(ctx, u.seats[0]) // an unsealed node checks the shares
+	op.Value, op.Outcome = check.Count(set), outcome(err)
+	u.record(&op)
+	return errors.Join(append(errs, err)...)
+}
+
+// compareStates gets the digests of all members at one index.
+func (u *users) compareStates(ctx context.Context) error {
+	indexes := map[uint64]bool{}
+	for _, n := range u.members() {
+		f, err := u.save(ctx, n)
+		if err != nil {
+			return err
+		}
+		indexes[f.Manifest.Index] = true
+	}
+	if len(indexes) > 1 {
+		return errors.New("the state still changes")
+	}
+	return nil
+}
+
+// lastUse reads a right by using it, at a node that has just confirmed its state.
+func (u *users) lastUse(ctx context.Context, r *right) error {
+	n := u.seats[0]
+	op := check.Op{Object: r.kind, Verb: check.Read, Node: n.name, Begin: u.now(), Final: true}
+	if err := u.read(ctx, n, check.Op{Object: description}); err != nil {
+		return err
+	}
+	if op.Outcome = outcome(u.encrypt(ctx, u.rng, n, r.user, r.key)); op.Outcome == check.Done {
+		op.Value = check.Granted
+	}
+	u.record(&op)
+	return nil
+}
+
+func (u *users) countKeys(ctx context.Context, n *node) error {
+	begin, found := u.now(), map[string]int{}
+	for q, more := (&kms.SearchKeysRequest{Limit: 100}), true; more; more = q.Marker != "" {
+		a, err := u.root.at(n).SearchKeys(ctx, q)
+		if err != nil {
+			return err
+		}
+		for _, key := range a.Keys {
+			found[key.Description]++
+		}
+		q.Marker = a.NextMarker
+	}
+	u.note(func(h *check.History) {
+		for _, o := range h.Ops {
+			if o.Verb == check.Add && strings.HasPrefix(o.Object, created) {
+				h.Ops = append(h.Ops, check.Op{Object: o.Object, Verb: check.Read, Value: check.Count(found[o.Object]), Outcome: check.Done,
+					Begin: begin, End: u.now(), Node: n.name, Final: true})
+			}
+		}
+	})
+	return nil
+}
+
+func (u *users) decryptAll(ctx context.Context, n *node) error {
+	for some := range slices.Chunk(u.ciphertexts, 100) {
+		var q kms.DecryptBatchRequest
+		for _, c := range some {
+			q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: c.blob})
+		}
+		var a *kms.BatchAnswer
+		if _, err := u.call(n, func(o ...client.Option) (err error) { a, err = u.root.at(n).DecryptBatch(ctx, &q, o...); return err }); err != nil {
+			return err
+		}
+		for i, c := range some {
+			var refusal error
+			if e := a.Results[i].Error; e != nil {
+				if refusal = kms.Errorf(e.Code, "%s", e.Message); outcome(refusal) != check.Refused {
+					return refusal
+				}
+			}
+			u.decrypted(n, c, a.Results[i].Plaintext, refusal)
+		}
+	}
+	return nil
+}

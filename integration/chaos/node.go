@@ -1,0 +1,263 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// node is a machine with what the run knows and wants of it.
+type node struct {
+	Machine
+	index     int
+	name      string
+	api, peer string
+	stranger  *client.Client // without an identity
+
+	member atomic.Bool                   // it belongs in the cluster
+	health atomic.Pointer[client.Health] // as last seen; nil if it did not answer
+
+	// The director's own.
+	replica  bool
+	leaving  bool // it is removed once its successor votes
+	off      bool // the schedule keeps it down
+	old      bool // runs release 1
+	upgraded bool // has run this release
+	ending   Ending
+	started  time.Duration
+	skew     time.Duration // of its wall clock
+	drift    int           // ppm
+	image    Files
+	outdated bool // every other node knows that the image is old
+	advice   *advice
+	advised  time.Duration // since when it gives that advice
+	trail    check.Trail
+}
+
+func (n *node) data() string { return filepath.Join(n.Dir(), DataDir) }
+
+const initToken = "the token of this run"
+
+// install makes certificates and configuration, and brings the cluster up as an operator does.
+func (r *run) install() (err error) {
+	if r.certs, err = os.MkdirTemp("", "lockstep-chaos-"); err != nil {
+		return err
+	}
+	ca, err := transport.NewCA("chaos", transport.Validity{})
+	if err != nil {
+		return err
+	}
+	if err := ca.Save(r.certs); err != nil {
+		return err
+	}
+	r.http = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, MaxIdleConnsPerHost: 8,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return r.world.Dial(ctx, addr)
+		}}}
+	r.settings = map[string]string{
+		"peer-tls-ca-file": filepath.Join(r.certs, transport.CACertFile), "init-token": initToken, "allow-unlocked-memory": "true",
+		"audit-durability":        pick(r.rng, "write", "fsync"),
+		"raft-snapshot-threshold": pick(r.rng, "8", "30", "50000"), "raft-trailing-logs": pick(r.rng, "4", "20"),
+		"raft-snapshot-interval": "1s", "raft-checkpoint-interval": "4s",
+	}
+	if r.schedule.Release == 1 {
+		r.history.Upgraded = math.MaxInt64
+	}
+	for i := range r.schedule.Machines() {
+		if err := r.addNode(i, ca); err != nil {
+			return err
+		}
+	}
+	r.seats = slices.Clone(r.nodes)
+	if err := errors.Join(r.tend(), r.until("init", r.init)); err != nil {
+		return err
+	}
+	for _, n := range r.nodes {
+		r.watchers.do(func(ctx context.Context) { r.watch(ctx, n) })
+	}
+	if err := r.until("unsealing", r.allServe); err != nil {
+		return err
+	}
+	return r.users.prepare()
+}
+
+func (r *run) addNode(i int, ca *transport.CA) error {
+	n := &node{Machine: r.world.Machine(i), index: i, name: fmt.Sprint("node-", string(rune('a'+i)))}
+	n.api, n.peer = n.Addrs()
+	n.member.Store(i < r.schedule.Nodes)
+	n.old = n.member.Load() && r.schedule.Release == 1
+	n.stranger = r.connect(n, "", "")
+	r.nodes = append(r.nodes, n)
+	host, _, _ := net.SplitHostPort(n.peer)
+	pair, err := ca.IssueNode(n.name, []string{host}, transport.Validity{})
+	if err != nil {
+		return err
+	}
+	return pair.Save(r.certificate(n))
+}
+
+func (r *run) certificate(n *node) (cert, key string) {
+	return filepath.Join(r.certs, n.name+".pem"), filepath.Join(r.certs, n.name+"-key.pem")
+}
+
+func (r *run) init(ctx context.Context) error {
+	if h, err := r.nodes[0].stranger.Health(ctx); err != nil || h.LeaderName == "" {
+		return errors.Join(errors.New("no leader"), err)
+	} else if r.schedule.Release > 1 && (h.Level == nil || h.Level.Taken < 2) {
+		return errors.New("no level") // after init it takes the soak time, in which the steps that need it would be skipped
+	}
+	a, err := r.nodes[0].stranger.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken, Again: true})
+	if err == nil {
+		r.keepShares(a.Shares)
+		r.users.root = r.identity(a.AccessKeyID, string(a.SecretAccessKey))
+	}
+	return err
+}
+
+// members are the nodes that belong in the cluster.
+func (r *run) members() []*node {
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.member.Load() })
+}
+
+func (r *run) flags(n *node) map[string]string {
+	var peers []string
+	for _, m := range r.members() {
+		if !m.replica {
+			peers = append(peers, m.name+"="+m.peer)
+		}
+	}
+	f := maps.Clone(r.settings)
+	scheme, listen, _ := strings.Cut(n.api, "://")
+	f["name"], f["data-dir"], f["audit-file"] = n.name, n.data(), filepath.Join(n.Dir(), AuditDir, "audit.jsonl")
+	f["api-listen"], f["api-addr"], f["peer-listen"], f["peer-addr"], f["peers"] = listen, n.api, n.peer, n.peer, strings.Join(peers, ",")
+	f["peer-tls-cert-file"], f["peer-tls-key-file"] = r.certificate(n)
+	f["audit-max-age"] = "0"
+	if scheme == "https" {
+		f["api-tls-cert-file"], f["api-tls-key-file"] = r.certificate(n)
+	} else {
+		f["dev"] = "true"
+	}
+	if !n.old {
+		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
+	}
+	return f
+}
+
+func (r *run) start(n *node) error {
+	r.noteEnding(n)
+	n.started, n.advice, n.upgraded = r.now(), nil, n.upgraded || !n.old
+	if !slices.ContainsFunc(r.members(), func(m *node) bool { return !m.upgraded }) {
+		r.note(func(h *check.History) { h.Upgraded = min(h.Upgraded, n.started) })
+	}
+	r.say("%s starts", n.name)
+	return n.Start(r.flags(n), n.old)
+}
+
+// finish begins to end a node.
+func (r *run) finish(n *node, how Ending) error {
+	err := n.End(how)
+	if err == nil && how != Stop && n.ending != PowerCut && n.ending != TornWrite {
+		n.ending = how
+	}
+	return err
+}
+
+// noteEnding notes what the last end of a node that is down may have cost its audit trail.
+func (r *run) noteEnding(n *node) {
+	if n.ending != Stop {
+		n.trail.Crashed = r.now()
+	}
+	if (n.ending == PowerCut || n.ending == TornWrite) && r.settings["audit-durability"] == "write" {
+		n.trail.Unsynced = r.now()
+	}
+	n.ending = Stop
+}
+
+// halt ends nodes and waits for that.
+func (r *run) halt(how Ending, nodes ...*node) (err error) {
+	for _, n := range nodes {
+		err = errors.Join(err, r.finish(n, how))
+	}
+	for _, n := range nodes {
+		err = errors.Join(err, r.awaitDown(n))
+	}
+	return err
+}
+
+func (r *run) awaitDown(n *node) error {
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if down, why := n.Down(); down {
+			n.health.Store(nil)
+			return n.panicked(why)
+		}
+	}
+	return fmt.Errorf("%s does not stop", n.name)
+}
+
+func (n *node) panicked(lastWords string) error {
+	if strings.Contains(lastWords, "panic: ") || strings.Contains(lastWords, "fatal error: ") {
+		return fmt.Errorf("%s: %s", n.name, lastWords)
+	}
+	return nil
+}
+
+// describe says how the members are.
+func (r *run) describe() string {
+	var text strings.Builder
+	for _, n := range r.members() {
+		if down, why := n.Down(); down {
+			fmt.Fprintf(&text, "\n  %s is down: %s", n.name, why)
+		} else if h := n.health.Load(); h != nil {
+			fmt.Fprintf(&text, "\n  %s follows %q at index %d: %s; %s", n.name, h.LeaderName, h.AppliedIndex, h.Reason, h.Warning)
+		} else {
+			fmt.Fprintf(&text, "\n  %s does not answer", n.name)
+		}
+	}
+	return text.String()
+}
+
+func (r *run) readTrail(n *node) error {
+	r.noteEnding(n)
+	n.trail.Recorded = map[string]bool{}
+	lines, err := os.ReadFile(filepath.Join(n.Dir(), AuditDir, "audit.jsonl"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	for line := range bytes.Lines(lines) {
+		if !bytes.HasSuffix(line, []byte("}}\n")) { // torn
+			continue
+		}
+		if _, rest, ok := bytes.Cut(line, []byte(`"requestID":"`)); ok {
+			id, _, _ := bytes.Cut(rest, []byte(`"`))
+			n.trail.Recorded[string(id)] = true
+		}
+		if _, rest, ok := bytes.Cut(line, []byte(`"count":`)); ok && bytes.Contains(line, []byte("UnauthenticatedRefusals")) {
+			var count int
+			if err := json.NewDecoder(bytes.NewReader(rest)).Decode(&count); err != nil {
+				return err
+			}
+			n.trail.Counted += count
+		}
+	}
+	r.history.Trails[n.name] = n.trail
+	return nil
+}

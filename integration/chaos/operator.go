@@ -1,0 +1,299 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/backup"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// beside has the operator do something while the schedule goes on. It may fail: faults are under way.
+func (r *run) beside(what string, f func(context.Context) error) error {
+	r.orders.Add(1)
+	r.operator.do(func(ctx context.Context) {
+		defer r.orders.Add(-1)
+		err := f(ctx)
+		if r.say("operator: %s: %v", what, err); err == nil {
+			r.count("succeeded " + what)
+		}
+	})
+	return nil
+}
+
+// order is beside for one call, to a node that seems well.
+func (r *run) order(what string, f func(context.Context, *client.Client) error) error {
+	c := r.users.root.at(r.anyWell(fork(r.rng)))
+	return r.beside(what, func(ctx context.Context) error { return f(ctx, c) })
+}
+
+// alone is beside for a ceremony, of which there is one at a time.
+func (r *run) alone(what string, f func(context.Context) error) error {
+	select {
+	case r.ceremony <- struct{}{}:
+	default:
+		return errSkip
+	}
+	return r.beside(what, func(ctx context.Context) error {
+		defer func() { <-r.ceremony }()
+		return f(ctx)
+	})
+}
+
+func seal(cluster bool) action {
+	return func(r *run, n *node, _ int) error {
+		return r.beside("seal", func(ctx context.Context) error {
+			_, err := r.users.root.at(n).Seal(ctx, &kms.SealRequest{Cluster: cluster})
+			return err
+		})
+	}
+}
+
+func setBound(r *run, _ *node, ms int) error {
+	rng := fork(r.rng)
+	return r.beside("bound", func(ctx context.Context) error {
+		return r.users.setBound(ctx, rng, time.Duration(ms)*time.Millisecond, rng.IntN(2) == 0)
+	})
+}
+
+func transfer(r *run, n *node, _ int) error {
+	return r.order("transfer", func(ctx context.Context, c *client.Client) error {
+		_, err := c.TransferLeadership(ctx, &kms.TransferLeadershipRequest{Name: n.name})
+		return err
+	})
+}
+
+// remove removes a node by mistake: the robot finds out how it comes back.
+func remove(r *run, n *node, _ int) error {
+	if !r.spend(n) {
+		return errSkip
+	}
+	return r.order("remove", func(ctx context.Context, c *client.Client) error {
+		return c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.name})
+	})
+}
+
+func demote(r *run, n *node, _ int) error {
+	if !r.spend(n) {
+		return errSkip
+	}
+	return r.order("demote", func(ctx context.Context, c *client.Client) error {
+		return c.DemoteMember(ctx, &kms.MemberRequest{Name: n.name})
+	})
+}
+
+func (r *run) spare() *node { return r.seats[r.schedule.Nodes] }
+
+func (n *node) used() bool { return n.leaving || n.replica }
+
+// replace starts the spare machine in the seat of n, which is removed once the new node votes.
+func replace(r *run, n *node, _ int) error {
+	next := r.spare()
+	if next.used() || !r.spend(n) {
+		return errSkip
+	}
+	r.seats[slices.Index(r.seats, n)], r.seats[r.schedule.Nodes], n.leaving = next, n, true
+	return r.admit(next)
+}
+
+func addReplica(r *run, _ *node, _ int) error {
+	if r.spare().used() || !r.levelTaken() {
+		return errSkip
+	}
+	r.spare().replica = true
+	return r.admit(r.spare())
+}
+
+func (r *run) admit(n *node) error {
+	n.member.Store(true)
+	return errors.Join(allow(r, n, []string{1: n.name, 2: ""}), r.start(n))
+}
+
+func upgrade(r *run, n *node, _ int) error {
+	if !n.old {
+		return errSkip
+	}
+	return r.setRelease(n, false)
+}
+
+func downgrade(r *run, n *node, _ int) error {
+	if n.old || r.levelTaken() {
+		return errSkip
+	}
+	return r.setRelease(n, true)
+}
+
+func (r *run) setRelease(n *node, old bool) error {
+	n.old = old
+	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n))
+}
+
+func takeLevel(r *run, n *node, _ int) error {
+	return r.beside("take-level", func(ctx context.Context) error {
+		_, err := r.users.root.at(n).TakeLevel(ctx)
+		return err
+	})
+}
+
+// sharesObject has the number of the set of key shares that unseals.
+const sharesObject = "key shares"
+
+func (r *run) keepShares(shares []kms.SensitiveString) (set int) {
+	r.note(func(*check.History) { set, r.shares = len(r.shares), append(r.shares, shares[:2]) })
+	return set
+}
+
+// withShares tries the sets of key shares, the newest first, and returns the one that was not refused as another.
+func (r *run) withShares(f func([]kms.SensitiveString) error) (set int, err error) {
+	var sets [][]kms.SensitiveString
+	r.note(func(*check.History) { sets = r.shares })
+	for set = len(sets) - 1; ; set-- {
+		if err = f(sets[set]); set == 0 || err == nil || kms.CodeOf(err) != kms.CodeShareSuperseded {
+			return set, err
+		}
+	}
+}
+
+func (r *run) unseal(ctx context.Context, n *node) (set int, err error) {
+	return r.withShares(func(shares []kms.SensitiveString) error {
+		for _, share := range shares {
+			_, err := n.stranger.Unseal(ctx, client.UnsealRequest{Share: share, Cluster: r.schedule.Seed%4 == 0})
+			if err != nil && kms.CodeOf(err) != kms.CodeShareDuplicate {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func rekey(r *run, n *node, _ int) error {
+	c, sharesOnly := r.users.root.at(n), r.rng.IntN(4) == 0
+	return r.alone("rekey", func(ctx context.Context) error {
+		_ = c.RekeyCancel(ctx) // of an earlier one that was interrupted, if any
+		var next *ceremony.RekeyAnswer
+		_, err := r.withShares(func(shares []kms.SensitiveString) (err error) {
+			next, err = c.Rekey(ctx, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, SharesOnly: sharesOnly, KeyShares: shares})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		op := check.Op{Object: sharesObject, Verb: check.Write, Value: check.Count(r.keepShares(next.Shares))}
+		return r.once(n, &op, func(o ...client.Option) error {
+			_, err := c.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: next.Shares}, o...)
+			return err
+		})
+	})
+}
+
+func saveBackup(r *run, n *node, _ int) error {
+	return r.alone("backup", func(ctx context.Context) error {
+		return r.once(n, &check.Op{Verb: check.Backup}, func(o ...client.Option) error {
+			f, err := r.save(ctx, n, o...)
+			if err == nil {
+				r.note(func(*check.History) { r.backup = f })
+			}
+			return err
+		})
+	})
+}
+
+// save fetches a backup, which also tells the digest of the node's state.
+func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*backup.File, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var content bytes.Buffer
+	if err := r.users.root.at(n).SaveSnapshot(ctx, &content, o...); err != nil {
+		return nil, err
+	}
+	f, err := backup.Open(bytes.NewReader(content.Bytes()), int64(content.Len()))
+	if err == nil {
+		state := check.State{Node: n.name, Epoch: f.Manifest.Epoch, Index: f.Manifest.Index, Digest: f.Manifest.Digest}
+		r.note(func(h *check.History) { h.States = append(h.States, state) })
+	}
+	return f, err
+}
+
+// rollBack restores the last backup into the running cluster: first amid the faults that there are, and if that fails without them.
+func rollBack(r *run, n *node, _ int) error {
+	return r.restoring(func(f *backup.File) error {
+		if r.restore(context.Background(), n, f) == nil {
+			return r.pass(time.Second)
+		}
+		if err := r.mend(); err != nil {
+			return err
+		}
+		return r.until("restoring", func(ctx context.Context) error { return r.restore(ctx, r.seats[0], f) })
+	})
+}
+
+// loseAll empties every disk, and follows docs/operations/restore.md.
+func loseAll(r *run, n *node, _ int) error {
+	return r.restoring(func(f *backup.File) error {
+		if err := errors.Join(r.repair(), r.halt(Kill, r.members()...), r.wipe(r.members())); err != nil {
+			return err
+		}
+		return r.until("restoring", func(ctx context.Context) error { return r.restore(ctx, n, f) })
+	})
+}
+
+// restoring sends the users away while a backup is restored: a retry of theirs would rightly be applied a second time.
+func (r *run) restoring(restore func(*backup.File) error) error {
+	r.operator.stop()
+	if r.backup == nil || !r.levelTaken() {
+		return errSkip
+	}
+	r.users.stop()
+	op := check.Op{Verb: check.Restore, Outcome: check.Done, Begin: r.now()}
+	err := restore(r.backup)
+	if err == nil {
+		err = r.mend()
+	}
+	if r.record(&op); err != nil {
+		return err
+	}
+	defer r.users.start()
+	return r.until("releasing", func(ctx context.Context) error {
+		return errors.Join(r.users.root.at(r.seats[0]).ReleaseRestored(ctx), r.users.setBound(ctx, r.rng, r.users.bound, true))
+	})
+}
+
+func (r *run) restore(ctx context.Context, n *node, f *backup.File) (err error) {
+	defer func() { r.say("operator: restore: %v", err) }()
+	c, stage := r.users.root.at(n), fmt.Sprintf("%032x", r.rng.Uint64())
+	state, err := io.ReadAll(f.Snapshot())
+	if err != nil {
+		return err
+	}
+	_ = c.RekeyCancel(ctx) // if one is under way
+	if err := c.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: stage, Data: state, InitToken: initToken}); err != nil {
+		return err
+	}
+	_, err = r.withShares(func(shares []kms.SensitiveString) error {
+		_, err := c.RestoreSnapshot(ctx, &ceremony.RestoreSnapshotRequest{Stage: stage, Parts: 1, Proof: f.Proof, KeyShares: shares, Revive: true, InitToken: initToken})
+		return err
+	})
+	return err
+}
+
+// loseMajority empties all disks but one, at a moment when that one has everything. So the recovery may lose nothing.
+func loseMajority(r *run, n *node, _ int) error {
+	if !r.levelTaken() {
+		return errSkip
+	}
+	r.users.stop()
+	if err := r.mend(); err != nil {
+		return err
+	}
+	defer r.users.start()
+	others := slices.DeleteFunc(r.members(), func(m *node) bool { return m == n })
+	return errors.Join(r.halt(Kill, others...), r.wipe(others))
+}

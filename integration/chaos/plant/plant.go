@@ -1,0 +1,121 @@
+// Package plant puts known bugs into a build of the simulator, to show that it finds them. A bug is a few replacements of text, which
+// only the compiler sees, through an overlay. So none stands in the product's source, and no build tag or variable turns one on in a release.
+package plant
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"go/parser"
+	"go/token"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+)
+
+// Bug is a mistake that somebody could make.
+type Bug struct {
+	Name  string
+	Rules []check.Rule // it is caught when one of these is broken
+	Sign  string       // and the trace has these words, where the rule alone says too little
+	edits []edit
+}
+
+// edit replaces text that occurs once in a file. In the new text, OLD stands for the old one, and BUG is true while the bug is on.
+// With BUG false, the code must do what it did before.
+type edit struct{ file, old, new string }
+
+// Variable is the environment variable that names the bug that is on. One build has them all, since building takes longer than finding one.
+const Variable = "LOCKSTEP_PLANT"
+
+// switchFile is added to each package that has a bug.
+const switchFile = `//go:build plant
+
+package %s
+
+import (
+	"os"
+	"time"
+)
+
+var planted, plantedNow = os.Getenv(%q), time.Now
+`
+
+// Build builds bench/chaos with all bugs, from the source that the working directory is in. It writes into dir, and returns the program.
+func Build(ctx context.Context, dir string) (string, error) {
+	module, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/lockstep-kms/lockstep").Output()
+	if err != nil {
+		return "", fmt.Errorf("planting needs Go, and a working directory in Lockstep's source: %w", err)
+	}
+	root := strings.TrimSpace(string(module))
+	files, err := sources(root, Bugs)
+	if err != nil {
+		return "", err
+	}
+	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "planted.exe") // Windows needs the ending
+	if err := writeOverlay(overlay, files); err != nil {
+		return "", err
+	}
+	build := exec.CommandContext(ctx, "go", "build", "-tags=plant", "-ldflags=-w", "-overlay", overlay, "-o", program, "./bench/chaos")
+	build.Dir, build.Env = root, append(os.Environ(), "GOTMPDIR="+dir) // a build that is interrupted leaves files
+	if said, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("building with the bugs of %s: %w\n%s", table, err, said)
+	}
+	return program, nil
+}
+
+const table = "integration/chaos/plant/bugs.go"
+
+// sources returns the files that the bugs change or add, by path.
+func sources(root string, bugs []Bug) (map[string]string, error) {
+	files := map[string]string{}
+	for _, bug := range bugs {
+		for _, e := range bug.edits {
+			if err := e.apply(files, filepath.Join(root, e.file), bug.Name); err != nil {
+				return nil, fmt.Errorf("the planted bug %[1]s no longer fits %[2]s: %[3]w\nchange its entry in %[4]s so that it makes the same mistake "+
+					"in today's code, then try it: go run ./bench/chaos -plant %[1]s", bug.Name, e.file, err, table)
+			}
+		}
+	}
+	return files, nil
+}
+
+func (e edit) apply(files map[string]string, path, bug string) error {
+	if files[path] == "" {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		files[path] = string(content)
+	}
+	if n := strings.Count(files[path], e.old); n != 1 {
+		return fmt.Errorf("%q occurs %d times instead of once", e.old, n)
+	}
+	words := strings.NewReplacer("OLD", e.old, "BUG", fmt.Sprintf("(planted == %q)", bug))
+	files[path] = strings.Replace(files[path], e.old, words.Replace(e.new), 1)
+	parsed, err := parser.ParseFile(token.NewFileSet(), e.file, files[path], parser.SkipObjectResolution)
+	if err == nil {
+		files[filepath.Join(filepath.Dir(path), "planted.go")] = fmt.Sprintf(switchFile, parsed.Name, Variable)
+	}
+	return err
+}
+
+// writeOverlay writes the argument of 'go build -overlay', and the files beside it.
+func writeOverlay(overlay string, files map[string]string) error {
+	replace := map[string]string{}
+	for path, text := range files {
+		beside := filepath.Join(filepath.Dir(overlay), fmt.Sprint(len(replace), "-", filepath.Base(path)))
+		if err := os.WriteFile(beside, []byte(text), 0o600); err != nil {
+			return err
+		}
+		replace[path] = beside
+	}
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(overlay, text, 0o600)
+}

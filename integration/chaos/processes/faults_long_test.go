@@ -1,0 +1,223 @@
+//go:build linux && long
+
+package processes
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos"
+	"github.com/lockstep-kms/lockstep/integration/netns"
+	"github.com/lockstep-kms/lockstep/platform"
+)
+
+// TestMain also plays a node that does nothing, so that a test sees the fault alone.
+func TestMain(m *testing.M) {
+	switch strings.Join(os.Args[1:], " ") {
+	case "server":
+		time.Sleep(time.Hour)
+	case "server --then=panic":
+		panic("on purpose")
+	case "server --then=refuse":
+		fmt.Fprint(os.Stderr, "time=now msg=starting\nlockstep: no\ntime=now msg=late\n")
+		os.Exit(1)
+	}
+	m.Run()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if errors.Is(err, netns.ErrUnavailable) && os.Getenv("CI") == "" {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for limit := time.Now().Add(30 * time.Second); !holds(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(limit) {
+			t.Fatal("not in time: ", what)
+		}
+	}
+}
+
+// idle returns a world, and its first machine with a node that does nothing.
+func idle(t *testing.T, machines int) (*World, *machine) {
+	t.Parallel()
+	w, err := New(Programs{Current: os.Args[0]}, machines, io.Discard)
+	must(t, err)
+	t.Cleanup(func() { must(t, w.Close()) })
+	m := w.machines[0]
+	must(t, os.Mkdir(filepath.Join(m.Dir(), chaos.DataDir), 0o700))
+	must(t, m.Start(nil, false))
+	return w, m
+}
+
+func awaitDown(t *testing.T, m *machine) (why string) {
+	t.Helper()
+	eventually(t, "the node is down", func() (down bool) { down, why = m.Down(); return down })
+	return why
+}
+
+// writer is another process, since this one could not be interrupted while it waits for a frozen disk.
+func writer(m *machine) *exec.Cmd {
+	cmd := exec.Command("dd", "if=/dev/zero", "of="+filepath.Join(m.Dir(), chaos.DataDir, "zeros"), "bs=16K", "count=1", "oflag=append", "conv=notrunc,fsync")
+	cmd.Env = []string{"LC_ALL=C"}
+	return cmd
+}
+
+// state is the letter that ps shows, or "" for a process that is gone.
+func state(pid int) string {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, rest, _ := strings.Cut(string(stat), ") ")
+	return rest[:min(1, len(rest))]
+}
+
+// waitsForThaw asks the kernel where a process sleeps: by the clock, any disk is slow on a busy machine.
+func waitsForThaw(cmd *exec.Cmd) bool {
+	where, _ := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", cmd.Process.Pid))
+	return bytes.Contains(where, []byte("percpu_rwsem"))
+}
+
+func TestEndingsLoseWhatTheyShould(t *testing.T) {
+	_, m := idle(t, 1)
+	const blocks = 200
+	path := filepath.Join(m.Dir(), chaos.DataDir, "file")
+	for how, kept := range map[chaos.Ending][2]int{chaos.Stop: {blocks, blocks}, chaos.Kill: {blocks, blocks}, chaos.KillAtAnswer: {blocks, blocks},
+		chaos.PowerCut: {0, 0}, chaos.TornWrite: {1, blocks - 1}} {
+		f, err := os.Create(path)
+		must(t, err)
+		for _, content := range "su" { // synced, then unsynced
+			must(t, f.Sync())
+			for i := range int64(blocks) {
+				_, err := f.WriteAt(bytes.Repeat([]byte{byte(content)}, block), i*block)
+				must(t, err)
+			}
+		}
+		must(t, errors.Join(f.Close(), m.Freeze(true)))
+		eventually(t, "the node is frozen", func() bool { return state(m.node.Pid) == "T" })
+		must(t, m.End(how))
+		why := awaitDown(t, m)
+		content, err := os.ReadFile(path)
+		synced, unsynced := bytes.Count(content, []byte("s"))/block, bytes.Count(content, []byte("u"))/block
+		if why != "" || synced+unsynced != blocks || unsynced < kept[0] || unsynced > kept[1] {
+			t.Errorf("ending %d: %d synced and %d unsynced blocks, %q", how, synced, unsynced, why)
+		}
+		must(t, errors.Join(err, os.Remove(path), m.Start(nil, false)))
+	}
+}
+
+func TestDownTellsLastWords(t *testing.T) {
+	_, m := idle(t, 1)
+	must(t, m.halt())
+	for then, want := range map[string]string{"panic": "panic: on purpose\n\ngoroutine", "refuse": "lockstep: no (exit status 1)"} {
+		must(t, m.Start(map[string]string{"then": then}, false))
+		if why := awaitDown(t, m); !strings.HasPrefix(why, want) {
+			t.Error(why)
+		}
+	}
+}
+
+func TestDisksRefuseWrites(t *testing.T) {
+	_, m := idle(t, 1)
+	must(t, m.Disk(chaos.DiskLow))
+	must(t, writer(m).Run())
+	if free, _, err := platform.Space(m.Dir()); err != nil || free > lowFree {
+		t.Error(free, err)
+	}
+	for state, want := range map[chaos.Disk]string{chaos.DiskFull: "No space left", chaos.DiskFailing: "Input/output error"} {
+		must(t, m.Disk(state))
+		for range 2 { // the state outlasts the node
+			if said, _ := writer(m).CombinedOutput(); !strings.Contains(string(said), want) {
+				t.Errorf("%s: %s", want, said)
+			}
+			must(t, errors.Join(m.halt(), writer(m).Run(), m.Start(nil, false)))
+		}
+		must(t, errors.Join(m.Disk(chaos.DiskWell), writer(m).Run(), m.halt(), m.Start(nil, false)))
+	}
+}
+
+func TestDisksHoldWritesUp(t *testing.T) {
+	_, m := idle(t, 1)
+	written := func() int {
+		files, err := m.Image()
+		must(t, err)
+		return len(files["zeros"])
+	}
+	must(t, m.Disk(chaos.DiskHangs))
+	cmd := writer(m)
+	must(t, cmd.Start())
+	eventually(t, "the write waits", func() bool { return waitsForThaw(cmd) && written() == 0 })
+	must(t, errors.Join(m.Disk(chaos.DiskSlow), cmd.Wait()))
+	if written() == 0 {
+		t.Error("the image lacks the write")
+	}
+	eventually(t, "a write is slow", func() (waits bool) {
+		cmd := writer(m)
+		must(t, cmd.Start())
+		eventually(t, "the write waits or ends", func() bool { waits = waitsForThaw(cmd); return waits || state(cmd.Process.Pid) == "Z" })
+		must(t, cmd.Wait())
+		return waits
+	})
+}
+
+// Package netns tests loss, delay and resets.
+func TestCutSparesUsers(t *testing.T) {
+	w, m := idle(t, 2)
+	_, addr := m.Addrs()
+	var l net.Listener
+	must(t, m.host.Do(func() (err error) { l, err = net.Listen("tcp", addr); return err }))
+	defer l.Close()
+	reaches := func(dial func(context.Context, string) (net.Conn, error)) bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		conn, err := dial(ctx, addr)
+		return err == nil && conn.Close() == nil
+	}
+	eventually(t, "a node connects", func() bool { return reaches(w.machines[1].host.Dial) })
+	must(t, w.Link(1, 0, chaos.Link{Cut: true}))
+	eventually(t, "a user connects", func() bool { return reaches(w.Dial) })
+	if reaches(w.machines[1].host.Dial) {
+		t.Error("a node connects through the cut")
+	}
+}
+
+func TestKilledRunLeavesNothing(t *testing.T) {
+	_, m := idle(t, 1) // or skips
+	const victim = "LOCKSTEP_TEST_VICTIM"
+	if os.Getenv(victim) != "" {
+		cmd := writer(m)
+		must(t, errors.Join(m.Disk(chaos.DiskHangs), m.host.Start(cmd), m.Freeze(true)))
+		eventually(t, "the write waits", func() bool { return waitsForThaw(cmd) })
+		fmt.Println(filepath.Dir(m.Dir()), m.node.Pid, cmd.Process.Pid)
+		must(t, syscall.Kill(-os.Getpid(), syscall.SIGKILL)) // its whole group, as Ctrl-C does
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env, cmd.SysProcAttr = append(os.Environ(), victim+"=1"), &syscall.SysProcAttr{Setpgid: true}
+	said, _ := cmd.Output()
+	var dir string
+	var node, stuck int
+	if _, err := fmt.Sscan(string(said), &dir, &node, &stuck); err != nil {
+		t.Fatalf("%v: %s", err, said)
+	}
+	eventually(t, "processes, files and loop devices are gone", func() bool {
+		loops, err := exec.Command("losetup", "--list").Output()
+		must(t, err)
+		_, err = os.Stat(dir)
+		return errors.Is(err, os.ErrNotExist) && !strings.Contains(string(loops), dir) && strings.Trim(state(node)+state(stuck), "Z") == ""
+	})
+}

@@ -1,0 +1,41 @@
+//go:build linux && long
+
+package processes
+
+import (
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos"
+	"github.com/lockstep-kms/lockstep/integration/cluster"
+)
+
+func TestSchedules(t *testing.T) {
+	trial, err := New(Programs{}, 1, io.Discard) // skips before anything is built
+	must(t, err)
+	must(t, trial.Close())
+	cluster.Release(t, cluster.Release1) // skips without the history
+	programs, err := Build(t.TempDir())
+	must(t, err)
+	var all sync.WaitGroup // not t.Parallel, which runs one for each core: these mostly wait
+	var byBoto atomic.Int64
+	for seed, action := range map[uint64]string{6: "upgrade", 9: "empty", 11: "restore"} {
+		if !slices.ContainsFunc(chaos.Random(seed).Steps, func(s chaos.Step) bool { return s.Action == action }) {
+			t.Errorf("seed %d has no %s any more: choose another", seed, action)
+		}
+		all.Go(func() {
+			var trace chaos.Trace
+			result, err := Run(programs, chaos.Random(seed), &trace)
+			if err != nil || len(result.Violations) > 0 {
+				t.Errorf("%s\nseed %d: %v %v", &trace, seed, result.Violations, err)
+			}
+			byBoto.Add(int64(result.Counts["call done-at-AWS-door"]))
+		})
+	}
+	if all.Wait(); byBoto.Load() == 0 {
+		t.Error("no call of boto3 succeeded")
+	}
+}

@@ -1,0 +1,194 @@
+//go:build linux
+
+// Package processes is a chaos.World of real things: each node is a process of 'lockstep server' with a network namespace and an ext4
+// file system of its own, and boto3 calls the AWS door. It needs root.
+package processes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos"
+	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/netns"
+)
+
+// Programs are the paths of what machines run.
+type Programs struct{ Current, Release1 string }
+
+// Build builds the programs of the module that has the working directory. The current one goes into dir.
+func Build(dir string) (p Programs, err error) {
+	mod, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		return p, err
+	}
+	root := filepath.Dir(string(mod))
+	p.Current = filepath.Join(dir, "lockstep")
+	if err := run("go", "build", "-C", root, "-o", p.Current, "./cmd/lockstep"); err != nil {
+		return p, fmt.Errorf("run this inside Lockstep's source: %w", err)
+	}
+	p.Release1, err = cluster.BuildRelease(root, cluster.Release1)
+	return p, err
+}
+
+// Run plays a schedule in a new world. The trace also gets the nodes' messages.
+func Run(p Programs, s chaos.Schedule, trace io.Writer) (chaos.Result, error) {
+	w, err := New(p, s.Machines(), trace)
+	if err != nil {
+		return chaos.Result{}, err
+	}
+	result := chaos.Run(w, s, trace)
+	return result, w.Close()
+}
+
+// World is the machines, and one more host for the users.
+type World struct {
+	*boto
+	network  *netns.Network
+	users    *netns.Host
+	machines []*machine
+	undo     []func() error
+}
+
+var (
+	_ chaos.World     = (*World)(nil)
+	_ chaos.AWSClient = (*World)(nil)
+)
+
+// New makes a world whose nodes write their messages to logs. The error is netns.ErrUnavailable if this machine lacks something.
+func New(p Programs, machines int, logs io.Writer) (_ *World, err error) {
+	network, err := netns.New(machines + 1)
+	if err != nil {
+		return nil, err
+	}
+	w := &World{network: network, users: network.Hosts[machines]}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, w.Close())
+		}
+	}()
+	if err := errors.Join(netns.Need("mkfs.ext4", "e2fsprogs"), netns.Need("mount", "mount"), netns.Need("fsfreeze", "util-linux")); err != nil {
+		return nil, err
+	}
+	dir, sweep, err := TempDir()
+	if err != nil {
+		return nil, err
+	}
+	w.undo = append(w.undo, sweep)
+	logger := log.New(logs, "", 0)
+	for i, host := range network.Hosts[:machines] {
+		d, err := newDisk(filepath.Join(dir, strconv.Itoa(i)))
+		if err != nil {
+			return nil, err
+		}
+		m := &machine{number: i, programs: p, host: host, disk: d, logs: logger, answered: make(chan struct{})}
+		w.machines, w.undo = append(w.machines, m), append(w.undo, m.close)
+	}
+	if w.boto, err = startBoto(w.users); err != nil {
+		return nil, err
+	}
+	w.undo = append(w.undo, w.boto.close)
+	return w, nil
+}
+
+// Close kills the nodes and removes their disks. An error means that the world itself failed, so that its run proves nothing.
+func (w *World) Close() (err error) {
+	for i := len(w.undo) - 1; i >= 0; i-- {
+		err = errors.Join(err, w.undo[i]())
+	}
+	w.network.Close()
+	return err
+}
+
+// sweeper waits for the end of its input. It must thaw the disks: not even SIGKILL ends a process that waits for a frozen one.
+const sweeper = `read -r nothing
+for disk in "$1"/*/; do
+	if mountpoint -q "$disk"; then
+		fsfreeze --unfreeze "$disk" 2>/dev/null
+		umount --lazy "$disk"
+	fi
+done
+rm -rf "$1"`
+
+// TempDir makes a directory that another process removes, with the disks in it, when sweep is called or this process ends in any way.
+func TempDir() (dir string, sweep func() error, err error) {
+	if dir, err = os.MkdirTemp("", "lockstep-processes-"); err != nil {
+		return "", nil, err
+	}
+	cmd := exec.Command("sh", "-c", sweeper, "sweeper", dir)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of the reach of Ctrl-C
+	cmd.Stderr = os.Stderr                               // so whoever reads this process to its end also waits for the sweep
+	alive, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return "", nil, errors.Join(err, os.Remove(dir))
+	}
+	return dir, func() error {
+		if err := errors.Join(alive.Close(), cmd.Wait()); err != nil {
+			return fmt.Errorf("removing %s: %w", dir, err)
+		}
+		return nil
+	}, nil
+}
+
+// Machine implements chaos.World.
+func (w *World) Machine(i int) chaos.Machine { return w.machines[i] }
+
+// Link implements chaos.World.
+func (w *World) Link(from, to int, l chaos.Link) error {
+	if l.Cut {
+		l.Loss = 100
+	}
+	return w.network.Link(w.machines[from].host, w.machines[to].host, netns.Link{Loss: l.Loss, Jitter: l.Delay})
+}
+
+// Dial implements chaos.World.
+func (w *World) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	for _, m := range w.machines {
+		if strings.HasPrefix(addr, m.host.IP.String()+":") {
+			conn, err := w.users.Dial(ctx, addr)
+			if err != nil {
+				return nil, err
+			}
+			return watched{conn, m.answered}, nil
+		}
+	}
+	return nil, fmt.Errorf("no machine has the address %s", addr)
+}
+
+// watched is a user's connection that tells whoever waits for it when the node has sent something.
+type watched struct {
+	net.Conn
+	answered chan<- struct{}
+}
+
+func (c watched) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		select {
+		case c.answered <- struct{}{}:
+		default:
+		}
+	}
+	return n, err
+}
+
+func run(program string, args ...string) error {
+	cmd := exec.Command(program, args...)
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", cmd, err, said)
+	}
+	return nil
+}

@@ -1,0 +1,261 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/offline"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// The robot is the operator at three in the morning. It does not know which faults there are. It reads what nodes say, and does that to the
+// letter, also while faults go on. So advice that destroys data shows as lost data, and missing advice as a cluster that stays down.
+// For a bare reason such as "disk" it does what 'lockstep status' advises. Before it touches a disk, it has that repaired.
+
+type advice struct {
+	name   string
+	words  *regexp.Regexp
+	follow func(r *run, n *node, match []string) error
+}
+
+// advices are tried in this order on "REASON: WARNING" of a node's health, or on the last words of one that ended.
+var advices = []*advice{
+	{"install-release", regexp.MustCompile(`install release \d+ or later|is not known to this release`), func(r *run, n *node, _ []string) error {
+		return r.setRelease(n, false)
+	}},
+	{"move-away", regexp.MustCompile(`[mM]ove (it|(its|the) (data )?directory) away and keep it`), moveAway},
+	{"allow", regexp.MustCompile(`'lockstep operator allow (\S+)(?: --key (\S+))?'`), allow},
+	{"recover", regexp.MustCompile(`'lockstep operator recover`), recoverCluster},
+	{"restart", regexp.MustCompile(`^disk: `), func(r *run, n *node, _ []string) error { return r.finish(n, Stop) }},
+}
+
+const (
+	reading      = 2 * time.Second // advice has to stand for so long
+	restartPause = time.Second     // of a service manager, after a node ended by itself
+)
+
+// tend starts the nodes that should run, and follows advice.
+func (r *run) tend() error {
+	for _, n := range r.members() {
+		var err error
+		switch down, why := n.Down(); {
+		case n.panicked(why) != nil:
+			err = n.panicked(why)
+		case n.off:
+		case !down:
+			if h := n.health.Load(); h != nil {
+				err = r.heed(n, h.Reason+": "+h.Warning, reading)
+			}
+		case why == "":
+			err = r.start(n)
+		case r.now()-n.started > restartPause:
+			r.say("%s has ended: %s", n.name, why)
+			err = errors.Join(r.heed(n, why, 0), r.start(n))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) heed(n *node, says string, after time.Duration) error {
+	for _, a := range advices {
+		match := a.words.FindStringSubmatch(says)
+		if match == nil {
+			continue
+		}
+		if n.advice != a {
+			n.advice, n.advised = a, r.now()
+		}
+		if r.now()-n.advised < after {
+			return nil
+		}
+		n.advice = nil
+		r.say("robot: %s, since %s says: %s", a.name, n.name, says)
+		r.count("advice " + a.name)
+		return a.follow(r, n, match)
+	}
+	n.advice = nil
+	return nil
+}
+
+// moveAway does not keep the directory: while a majority has its data, nobody should need it again.
+func moveAway(r *run, n *node, _ []string) error {
+	if !r.spent[n] {
+		return fmt.Errorf("%s wants its directory moved away, although nobody has damaged it%s", n.name, r.describe())
+	}
+	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n), os.RemoveAll(n.data()))
+}
+
+func allow(r *run, n *node, match []string) error {
+	if n.leaving {
+		return nil
+	}
+	return r.order("allow", func(ctx context.Context, c *client.Client) error {
+		return c.AllowMember(ctx, &kms.AllowMemberRequest{Name: match[1], Key: match[2]})
+	})
+}
+
+// recoverCluster follows docs/operations/lost-majority.md.
+func recoverCluster(r *run, n *node, _ []string) error {
+	if len(r.spent) <= r.schedule.Nodes/2 {
+		return fmt.Errorf("%s asks for a recovery, although a majority has its data%s", n.name, r.describe())
+	}
+	members := r.members()
+	for _, n := range members {
+		if err := n.Disk(DiskWell); err != nil {
+			return err
+		}
+	}
+	if err := r.halt(Stop, members...); err != nil {
+		return err
+	}
+	var latest *node
+	var furthest []uint64
+	for _, n := range members {
+		kept, found, err := offline.Recover(n.data(), false)
+		if far := []uint64{found.Epoch, found.Term, kept.Last}; err == nil && slices.Compare(far, furthest) > 0 {
+			latest, furthest = n, far
+		}
+	}
+	if latest == nil {
+		return errors.New("no data directory can be recovered")
+	}
+	_, _, err := offline.Recover(latest.data(), true)
+	return errors.Join(err, r.wipe(slices.DeleteFunc(members, func(n *node) bool { return n == latest })))
+}
+
+// wipe empties the directories of a majority that is down. No other loss follows until the cluster is whole again.
+func (r *run) wipe(nodes []*node) (err error) {
+	for _, n := range r.nodes {
+		r.spent[n], n.image = true, nil
+	}
+	for _, n := range nodes {
+		err = errors.Join(err, os.RemoveAll(n.data()))
+	}
+	return err
+}
+
+// watch keeps a node's health, and plays the holders of the key shares.
+func (r *run) watch(ctx context.Context, n *node) {
+	for wait := time.Duration(0); transport.Pause(ctx, wait); {
+		wait = 2 * look
+		if !n.member.Load() {
+			continue
+		}
+		h, err := n.stranger.Health(ctx)
+		if was := n.health.Swap(h); err != nil {
+			continue
+		} else if was == nil || was.Reason != h.Reason || was.Warning != h.Warning {
+			r.say("%s is %s; %s", n.name, cmp.Or(h.Reason, "well"), h.Warning)
+		}
+		r.note(func(history *check.History) {
+			if h.Level != nil && h.Level.Taken > 1 && history.LevelTaken == 0 {
+				history.LevelTaken = r.now()
+			}
+			if h.Reason == "digest_split" || strings.Contains(h.Warning, "differs from the majority's") {
+				history.Disagreed = append(history.Disagreed, n.name+": "+h.Warning)
+			}
+		})
+		if h.Initialized && h.Sealed && h.LeaderName != "" {
+			if _, err := r.unseal(ctx, n); err == nil {
+				r.count("advice unseal")
+				wait = look
+			}
+		}
+	}
+}
+
+func (r *run) levelTaken() (taken bool) {
+	r.note(func(h *check.History) { taken = h.LevelTaken != 0 })
+	return taken
+}
+
+// mend ends all faults and waits until the cluster is whole: every member serves, votes and has everything.
+func (r *run) mend() error {
+	r.say("all faults end")
+	if err := errors.Join(r.repair(), r.tend()); err != nil {
+		return err
+	}
+	if err := r.until("coming back", r.whole); err != nil {
+		return err
+	}
+	r.say("the cluster is whole")
+	clear(r.spent)
+	if !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.image != nil && !n.outdated }) {
+		return nil
+	}
+	for _, n := range r.nodes {
+		n.outdated = true
+	}
+	return r.pass(telling)
+}
+
+// telling is how long nodes take to tell each other how far they are, and to store that.
+const telling = 2500 * time.Millisecond
+
+func (r *run) allServe(context.Context) error {
+	for _, n := range r.members() {
+		if h := n.health.Load(); !n.leaving && (h == nil || h.Reason != "") {
+			return fmt.Errorf("%s is not well", n.name)
+		}
+	}
+	return nil
+}
+
+func (r *run) whole(ctx context.Context) error {
+	if r.orders.Load() > 0 {
+		return errors.New("the operator still waits for an answer")
+	}
+	if err := r.allServe(ctx); err != nil {
+		return err
+	}
+	if err := r.allVote(ctx); err != nil {
+		return err
+	}
+	if err := r.users.reachAll(ctx); err != nil {
+		return err
+	}
+	return r.allVote(ctx) // now that the leader has fresh reports
+}
+
+// allVote looks at the list of members, and finishes what the operator has begun.
+func (r *run) allVote(ctx context.Context) error {
+	c := r.users.root.at(r.seats[0])
+	a, err := c.Members(ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range r.members() {
+		i := slices.IndexFunc(a.Members, func(m kms.Member) bool { return m.Name == n.name })
+		switch {
+		case n.leaving:
+		case i < 0:
+			return fmt.Errorf("%s is no member", n.name)
+		case a.Members[i].Demoted:
+			r.count("advice promote")
+			return errors.Join(fmt.Errorf("%s is demoted", n.name), c.PromoteMember(ctx, &kms.MemberRequest{Name: n.name}))
+		case !a.Members[i].Healthy || a.Members[i].Voter == n.replica:
+			return fmt.Errorf("the member is %+v", a.Members[i])
+		}
+	}
+	if n := r.spare(); n.leaving && n.member.Load() {
+		if err := c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.name}); err != nil {
+			return err
+		}
+		n.member.Store(false)
+		return r.halt(Stop, n)
+	}
+	return nil
+}

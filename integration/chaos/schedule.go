@@ -1,0 +1,119 @@
+package chaos
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Schedule is what happens to a cluster. It is data, so that one that fails can be shortened and kept. As text it is a head and a line for
+// each step, with "#" before comments:
+//
+//	seed 16 nodes 3 release 2
+//	1.2s kill 3
+//	40ms delay 1 200
+type Schedule struct {
+	Seed    uint64 // of the configuration, the users, and what is random in the world
+	Nodes   int
+	Release int // that the nodes begin with: 1, or 2 for this one
+	Steps   []Step
+}
+
+// Step is one of the actions.
+type Step struct {
+	After  time.Duration // the step before
+	Action string
+	Node   int // from 1; the one after the last is the replica. 0 where the action needs none
+	Amount int // see the action
+}
+
+// Machines is how many a world needs: one is spare.
+func (s Schedule) Machines() int { return s.Nodes + 1 }
+
+const head = "seed %d nodes %d release %d"
+
+func (s Schedule) String() string {
+	lines := []string{fmt.Sprintf(head, s.Seed, s.Nodes, s.Release)}
+	for _, step := range s.Steps {
+		lines = append(lines, step.String())
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+func (s Step) String() string {
+	text := fmt.Sprint(s.After, " ", s.Action, " ", s.Node, " ", s.Amount)
+	return strings.TrimSuffix(strings.TrimSuffix(text, " 0"), " 0")
+}
+
+// Parse reads what String wrote, or a person.
+func Parse(text string) (s Schedule, err error) {
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		switch words := strings.Fields(line); {
+		case len(words) == 0:
+		case s.Nodes == 0:
+			if _, err := fmt.Sscanf(strings.Join(words, " "), head, &s.Seed, &s.Nodes, &s.Release); err != nil || s.Nodes != 3 && s.Nodes != 5 {
+				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3 release 2', with 3 or 5 nodes", i+1)
+			}
+		default:
+			step, err := parseStep(words, s.Machines())
+			if err != nil {
+				return s, fmt.Errorf("line %d: %w", i+1, err)
+			}
+			s.Steps = append(s.Steps, step)
+		}
+	}
+	if s.Nodes == 0 {
+		return s, fmt.Errorf("the schedule is empty")
+	}
+	return s, nil
+}
+
+func parseStep(words []string, machines int) (s Step, err error) {
+	if len(words) < 2 || len(words) > 4 {
+		return s, fmt.Errorf("a step is PAUSE ACTION [NODE [AMOUNT]]")
+	}
+	words = append(words, "0", "0")
+	if s.After, err = time.ParseDuration(words[0]); err != nil {
+		return s, err
+	}
+	if s.Action = words[1]; actions[s.Action] == nil {
+		return s, fmt.Errorf("there is no action %q", s.Action)
+	}
+	if s.Node, err = strconv.Atoi(words[2]); err != nil || s.Node < 0 || s.Node > machines {
+		return s, fmt.Errorf("there is no node %s", words[2])
+	}
+	s.Amount, err = strconv.Atoi(words[3])
+	return s, err
+}
+
+// Shorten drops steps, many at once and in the end one by one, as long as the schedule still fails.
+func (s Schedule) Shorten(fails func(Schedule) bool) Schedule {
+	for size := len(s.Steps); size > 0; {
+		before := len(s.Steps)
+		for from := 0; from < len(s.Steps); {
+			if shorter := s.without(from, min(from+size, len(s.Steps))); fails(shorter) {
+				s = shorter
+			} else {
+				from += size
+			}
+		}
+		if size > 1 || len(s.Steps) == before {
+			size /= 2
+		}
+	}
+	return s
+}
+
+// without keeps the times of the other steps.
+func (s Schedule) without(from, to int) Schedule {
+	steps := append(s.Steps[:from:from], s.Steps[to:]...)
+	for _, dropped := range s.Steps[from:to] {
+		if from < len(steps) {
+			steps[from].After += dropped.After
+		}
+	}
+	s.Steps = steps
+	return s
+}

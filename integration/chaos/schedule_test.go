@@ -1,0 +1,54 @@
+package chaos
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestRandomSchedulesRepeatAndUseEveryAction(t *testing.T) {
+	used := map[string]bool{}
+	for seed := range uint64(500) {
+		s, err := Parse(Random(seed).String())
+		if err != nil || !reflect.DeepEqual(s, Random(seed)) {
+			t.Fatalf("%v\nbecame\n%v\n%v", Random(seed), s, err)
+		}
+		for _, step := range s.Steps {
+			used[step.Action] = true
+		}
+	}
+	for name := range actions {
+		if !used[name] {
+			t.Errorf("no story has %s", name)
+		}
+	}
+}
+
+func TestParseNamesWhatIsWrong(t *testing.T) {
+	const head = "\ufeffseed 1 nodes 3 release 2 # why\r\n"
+	for text, want := range map[string]string{
+		"": "empty", "seed 1 nodes 4 release 2": "3 or 5", head + "kill": "line 2: a step is", head + "1s burn 1": `"burn"`, head + "1s kill 5": "no node 5",
+	} {
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+func TestShortenKeepsWhatFailsAtItsTime(t *testing.T) {
+	const text = "seed 1 nodes 3 release 2\n1s cut 1\n1s kill 2\n1s heal 1\n1s stop 3\n1s empty 1\n1s start 2\n"
+	long, err := Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	short := long.Shorten(func(s Schedule) bool {
+		has := func(action string) bool {
+			return slices.ContainsFunc(s.Steps, func(s Step) bool { return s.Action == action })
+		}
+		return has("kill") && has("empty")
+	})
+	if short.String() != "seed 1 nodes 3 release 2\n2s kill 2\n3s empty 1\n" || long.String() != text {
+		t.Errorf("%v\nbecame\n%v", long, short)
+	}
+}

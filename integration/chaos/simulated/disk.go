@@ -1,0 +1,160 @@
+package simulated
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos"
+	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/storage"
+)
+
+// A node works on real files. The simulated disk sees each transaction of the log, and each fsync of any other file or directory.
+
+const logFile = chaos.DataDir + "/raft/raft.db"
+
+// processes finds the one that a file belongs to, by the directory of its machine.
+var processes sync.Map
+
+func init() {
+	platform.Sync = func(f *os.File) error {
+		for dir := f.Name(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			if p, ok := processes.Load(dir); ok {
+				return p.(*process).sync(f)
+			}
+		}
+		return f.Sync()
+	}
+}
+
+func (p *process) sync(f *os.File) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.springs(chaos.TornWrite) {
+		p.die(chaos.PowerCut)
+	}
+	if err := p.failure(); err != nil {
+		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
+	}
+	p.cache.sync(f)
+	return nil
+}
+
+// failure is why a write fails now. mu is held.
+func (p *process) failure() error {
+	switch {
+	case p.remains != nil, p.disk == chaos.DiskFailing:
+		return syscall.EIO
+	case p.disk == chaos.DiskFull:
+		return syscall.ENOSPC
+	}
+	return nil
+}
+
+func (p *process) free(string) (uint64, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.disk == chaos.DiskLow || p.disk == chaos.DiskFull {
+		return 0, nil
+	}
+	return 1 << 40, nil
+}
+
+// store is the log of a process.
+type store struct {
+	*raftboltdb.BoltStore
+	p *process
+}
+
+func (p *process) wrap(s storage.Store) storage.Store {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	bolt := s.(*raftboltdb.BoltStore)
+	// bbolt makes its own system calls. It is trusted to sync each transaction, unless it was told not to.
+	if reflect.ValueOf(bolt).Elem().FieldByName("conn").Elem().FieldByName("NoSync").Bool() {
+		p.cache.staleLog = p.readLog()
+	}
+	p.stores = append(p.stores, &store{bolt, p})
+	return p.stores[len(p.stores)-1]
+}
+
+func (p *process) readLog() []byte {
+	content, err := os.ReadFile(filepath.Join(p.dir, logFile))
+	must(err)
+	return content
+}
+
+func (s *store) StoreLogs(logs []*raft.Log) error {
+	return s.p.commit(func() error { return s.BoltStore.StoreLogs(logs) })
+}
+
+func (s *store) DeleteRange(from, to uint64) error {
+	return s.p.commit(func() error { return s.BoltStore.DeleteRange(from, to) })
+}
+
+func (s *store) Set(key, value []byte) error {
+	return s.p.commit(func() error { return s.BoltStore.Set(key, value) })
+}
+
+// commit runs a transaction of the log when the disk gets to it.
+func (p *process) commit(transaction func() error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	longest := 2 * time.Millisecond
+	if p.disk == chaos.DiskSlow {
+		longest = 250 * time.Millisecond
+	}
+	p.await(time.After(time.Duration(p.rng.Int64N(int64(longest)))))
+	for p.remains == nil && (p.frozen || p.disk == chaos.DiskHangs) {
+		p.await(nil)
+	}
+	if err := p.failure(); err != nil {
+		if p.remains == nil && p.rng.IntN(2) == 0 {
+			_ = transaction() // only its last fsync fails
+		}
+		return err
+	}
+	if !p.springs(chaos.TornWrite) {
+		return transaction()
+	}
+	p.die(chaos.PowerCut)
+	if before, ok := p.remains[logFile]; ok && p.cache.staleLog == nil && transaction() == nil {
+		p.remains[logFile] = tear(before, p.readLog(), p.rng)
+	}
+	return syscall.EIO
+}
+
+// await lets go of mu until the time has come or the machine has changed.
+func (p *process) await(due <-chan time.Time) {
+	changed := p.changed
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	select {
+	case <-due:
+	case <-changed:
+	}
+}
+
+// tear returns the log's file in the middle of a transaction. bbolt writes the pages, syncs, writes one of the two first pages, and syncs
+// again. Between two syncs, sectors reach the disk in any order.
+func tear(before, after []byte, rng *rand.Rand) []byte {
+	const sector = 512
+	torn, metas, late := make([]byte, len(after)), 2*os.Getpagesize(), rng.IntN(2) == 0
+	copy(torn, before)
+	for at := 0; at+sector <= len(after); at += sector {
+		old, written := torn[at:at+sector], after[at:at+sector]
+		if underWay := late == (at < metas); !bytes.Equal(old, written) && (underWay && rng.IntN(2) == 0 || !underWay && late) {
+			copy(old, written)
+		}
+	}
+	return torn
+}

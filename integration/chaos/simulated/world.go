@@ -1,0 +1,94 @@
+// Package simulated runs schedules on whole servers in one process, in the simulated time of testing/synctest. The servers are the
+// product's own, from the API down to bbolt. The network, the clocks and what the disks do are simulated.
+package simulated
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/integration/simnet"
+)
+
+// Run plays a schedule. trace, if not nil, gets what happens, with the nodes' logs.
+func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) {
+	dir, err := os.MkdirTemp("", "lockstep-simulated-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	bubble := ""
+	defer func() {
+		if p := recover(); p != nil { // synctest's, when goroutines wait for ever
+			if stuck := leftIn(bubble); stuck != "" || result.Counts == nil {
+				result.Violations = append(result.Violations, check.Violation{Rule: check.Recovers, Evidence: fmt.Sprint(p, stuck)})
+			}
+		}
+	}()
+	synctest.Test(t, func(*testing.T) {
+		bubble = bubbleName.FindString(string(debug.Stack()))
+		w := &world{net: simnet.New(s.Seed), begun: time.Now(), trace: trace}
+		for i := range s.Machines() {
+			m := &machine{world: w, host: fmt.Sprint("127.0.1.", 1+i), dir: filepath.Join(dir, fmt.Sprint(i)),
+				rng: rand.New(rand.NewPCG(s.Seed, uint64(100+i))), changed: make(chan struct{})}
+			m.clock.Store(&reading{at: w.begun, boot: time.Hour, wall: w.begun})
+			w.machines = append(w.machines, m)
+		}
+		result = chaos.Run(w, s, trace)
+		time.Sleep(10 * time.Minute) // time stops with this function, and a goroutine that waits for a timer would count as leaked
+	})
+	return result
+}
+
+var bubbleName = regexp.MustCompile(`synctest bubble \d+\b.`)
+
+// leftIn returns the stacks of a bubble's goroutines, except those that wait for a future which Raft forgot when it shut down.
+func leftIn(bubble string) (stuck string) {
+	all := make([]byte, 16<<20)
+	for stack := range strings.SplitSeq(string(all[:runtime.Stack(all, true)]), "\n\n") {
+		if strings.Contains(stack, bubble) && !strings.Contains(stack, "raft.(*deferError).Error") {
+			stuck += "\n" + stack
+		}
+	}
+	return stuck
+}
+
+// Scratch makes a directory to serve as TMPDIR. It is in memory where the system allows, since a real fsync takes longer than a simulated second.
+func Scratch() (string, error) {
+	if dir, err := os.MkdirTemp("/dev/shm", "lockstep-"); err == nil {
+		return dir, nil
+	}
+	return os.MkdirTemp("", "lockstep-")
+}
+
+// world implements chaos.World. Its addresses are only names: nothing here opens a socket.
+type world struct {
+	net      *simnet.Network
+	machines []*machine
+	begun    time.Time
+	trace    io.Writer
+}
+
+func (w *world) Machine(i int) chaos.Machine { return w.machines[i] }
+
+func (w *world) Link(from, to int, l chaos.Link) error {
+	w.net.Set(w.machines[from].host, w.machines[to].host, simnet.Link(l))
+	return nil
+}
+
+func (w *world) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return w.net.Dial(ctx, "127.0.2.1", addr)
+}

@@ -1,0 +1,265 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// users are the applications and administrators of a run. They share few objects, so that their changes meet.
+type users struct {
+	*run
+	crew
+	root   *identity
+	key    string // is described, rotated, and used all the time
+	probe  string // a key that only the robot changes
+	rights []*right
+	bound  time.Duration // at the outset
+	serial atomic.Int64
+
+	keys        []string     // guarded by mu: that were created
+	ciphertexts []ciphertext // guarded by mu: all that were returned
+}
+
+type ciphertext struct {
+	blob, plaintext []byte
+	made            time.Duration
+	byRoot          bool // so under a key that is never disabled
+	lasting         bool // under one that was made at the outset and is never rotated
+}
+
+// The objects of the history, beside rights and created keys.
+const (
+	description = "description"
+	rotations   = "rotations"
+	alias       = "alias/shared"
+	created     = "key number "
+)
+
+const (
+	someAttempts = 3
+	manyAttempts = 200
+)
+
+func (u *users) unique() string { return fmt.Sprint(u.serial.Add(1)) }
+
+// prepare makes what the users work on.
+func (u *users) prepare() (err error) {
+	rng := newRand(u.schedule.Seed, 4)
+	u.bound = pick(rng, time.Second, 2*time.Second, 2*time.Second, 3*time.Second)
+	err = errors.Join(u.setBound(context.Background(), rng, u.bound, true), u.arrange(newKey("", &u.key)), u.arrange(newKey("", &u.probe)))
+	u.keys = []string{u.key, u.probe}
+	for _, i := range rng.Perm(len(rightKinds))[:3] {
+		if err == nil {
+			err = u.addRight(rightKinds[i])
+		}
+	}
+	return err
+}
+
+// arrange makes a change that is no part of the history.
+func (u *users) arrange(f change) error {
+	return u.insist(context.Background(), newRand(0, 0), manyAttempts, &check.Op{}, f)
+}
+
+func newKey(description string, id *string) change {
+	return func(ctx context.Context, c *client.Client, o ...client.Option) error {
+		a, err := c.CreateKey(ctx, &kms.CreateKeyRequest{Description: description}, o...)
+		if err == nil {
+			*id = a.Key.KeyID
+		}
+		return err
+	}
+}
+
+func (u *users) setBound(ctx context.Context, rng *rand.Rand, bound time.Duration, waitAll bool) error {
+	op := check.Op{Object: check.Bound, Verb: check.Write, Value: bound.String(), WaitAll: waitAll}
+	return u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+		_, err := c.PutSetting(ctx, &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: op.Value}, o...)
+		return err
+	})
+}
+
+func (u *users) start() {
+	rng := newRand(u.schedule.Seed, 5)
+	for _, right := range u.rights {
+		rng := fork(rng)
+		u.do(func(ctx context.Context) { u.keepRevoking(ctx, rng, right) })
+	}
+	u.do(func(ctx context.Context) { u.arrive(ctx, rng) })
+}
+
+// arrive has users come at random times, often two at once, whether or not those before have their answers.
+func (u *users) arrive(ctx context.Context, rng *rand.Rand) {
+	changing := make(chan struct{}, 4) // each open change doubles the orders that the checker may have to try
+	for transport.Pause(ctx, time.Duration(pick(rng, 0, 1)*rng.IntN(400_000))*time.Microsecond) {
+		rng := fork(rng)
+		n := pick(rng, u.members()...)
+		switch kind := rng.IntN(8); {
+		case kind < 2:
+			u.Go(func() { _ = u.encrypt(ctx, rng, n, u.root, u.anyKey(rng)) })
+		case kind < 3:
+			u.Go(func() { u.decrypt(ctx, rng, n) })
+		case kind < 4:
+			u.Go(func() { u.use(ctx, rng, n, pick(rng, u.rights...)) })
+		case kind < 5 || len(changing) == cap(changing):
+			u.Go(func() { _ = u.read(ctx, n, check.Op{Object: pick(rng, description, rotations, alias)}) })
+		default:
+			do, seed := pick(rng, u.describeKey, u.describeKey, u.rotate, u.createAlias, u.deleteAlias, u.createKey, u.createKey), rng.Uint64()
+			for rival := range min(pick(rng, 1, 1, 2), cap(changing)-len(changing)) { // two may want the same at the same moment
+				changing <- struct{}{}
+				u.Go(func() {
+					object, err := do(ctx, newRand(seed, uint64(rival)))
+					if <-changing; err == nil && object != "" { // any node must show it now
+						_ = u.read(ctx, n, check.Op{Object: object})
+					}
+				})
+			}
+		}
+	}
+}
+
+// anyKey is the one that is rotated, or the newest.
+func (u *users) anyKey(rng *rand.Rand) (id string) {
+	u.note(func(*check.History) { id = pick(rng, u.key, u.keys[len(u.keys)-1]) })
+	return id
+}
+
+func (u *users) describeKey(ctx context.Context, rng *rand.Rand) (string, error) {
+	op := check.Op{Object: description, Verb: check.Write, Value: u.unique()}
+	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+		_, err := c.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionRequest{KeyID: u.key, Description: op.Value}, o...)
+		return err
+	})
+}
+
+func (u *users) rotate(ctx context.Context, rng *rand.Rand) (string, error) {
+	op := check.Op{Object: rotations, Verb: check.Add}
+	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+		_, err := c.RotateKeyOnDemand(ctx, &kms.KeyRequest{KeyID: u.key}, o...)
+		return err
+	})
+}
+
+func (u *users) deleteAlias(ctx context.Context, rng *rand.Rand) (string, error) {
+	op := check.Op{Object: alias, Verb: check.Change}
+	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+		return c.DeleteAlias(ctx, &kms.DeleteAliasRequest{AliasName: alias}, o...)
+	})
+}
+
+func (u *users) createAlias(ctx context.Context, rng *rand.Rand) (string, error) {
+	op := check.Op{Object: alias, Verb: check.Create, Value: pick(rng, u.key, u.probe)}
+	return op.Object, u.insist(ctx, rng, someAttempts, &op, func(ctx context.Context, c *client.Client, o ...client.Option) error {
+		_, err := c.CreateAlias(ctx, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: op.Value}, o...)
+		return err
+	})
+}
+
+// createKey gives each key a description of its own. The last look counts them, so a key that is lost or made twice shows.
+func (u *users) createKey(ctx context.Context, rng *rand.Rand) (string, error) {
+	op, id := check.Op{Object: created + u.unique(), Verb: check.Add}, ""
+	err := u.insist(ctx, rng, someAttempts, &op, newKey(op.Object, &id))
+	if err == nil {
+		u.note(func(*check.History) { u.keys = append(u.keys, id) })
+	}
+	return "", err
+}
+
+func (u *users) read(ctx context.Context, n *node, op check.Op) error {
+	c := u.root.at(n)
+	op.Verb = check.Read
+	return u.once(n, &op, func(o ...client.Option) error {
+		switch op.Object {
+		case rotations:
+			a, err := c.ListKeyRotations(ctx, &kms.ListKeyRotationsRequest{KeyID: u.key}, o...)
+			if err == nil {
+				op.Value = check.Count(len(a.Rotations))
+			}
+			return err
+		case alias:
+			a, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: alias}, o...)
+			if err == nil {
+				op.Value = a.Key.KeyID
+			}
+			return err
+		default:
+			a, err := c.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: u.key}, o...)
+			if err == nil {
+				op.Value = a.Key.Description
+			}
+			return err
+		}
+	})
+}
+
+// encrypt goes through either door, and keeps the ciphertext.
+func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *identity, key string) (err error) {
+	c := ciphertext{plaintext: []byte(u.unique()), lasting: key == u.probe || who != u.root}
+	if rng.IntN(4) == 0 {
+		var a AWSMessage
+		a, err = u.callAWS(ctx, n, who, "Encrypt", AWSMessage{KeyID: key, Plaintext: c.plaintext})
+		c.blob = a.CiphertextBlob
+	} else {
+		_, err = u.call(n, func(o ...client.Option) error {
+			a, err := who.at(n).Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: c.plaintext}, o...)
+			if err == nil {
+				c.blob = a.CiphertextBlob
+			}
+			return err
+		})
+	}
+	if c.made, c.byRoot = u.now(), who == u.root; err == nil {
+		u.note(func(*check.History) { u.ciphertexts = append(u.ciphertexts, c) })
+	}
+	return err
+}
+
+// decrypt brings the newest ciphertext to a node, which may not have heard of its key yet.
+func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
+	var c ciphertext
+	u.note(func(*check.History) {
+		for i := len(u.ciphertexts) - 1; i >= 0 && !c.byRoot; i-- {
+			c = u.ciphertexts[i]
+		}
+	})
+	if !c.byRoot {
+		return
+	}
+	var got AWSMessage
+	var err error
+	if rng.IntN(4) == 0 {
+		got, err = u.callAWS(ctx, n, u.root, "Decrypt", AWSMessage{CiphertextBlob: c.blob})
+	} else {
+		_, err = u.call(n, func(o ...client.Option) error {
+			a, err := u.root.at(n).Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: c.blob}, o...)
+			if err == nil {
+				got.Plaintext = a.Plaintext
+			}
+			return err
+		})
+	}
+	if err == nil || outcome(err) == check.Refused {
+		u.decrypted(n, c, got.Plaintext, err)
+	}
+}
+
+func (u *users) decrypted(n *node, c ciphertext, got []byte, refusal error) {
+	d := check.Decryption{Made: c.made, At: u.now(), Node: n.name, Lasting: c.lasting}
+	if !bytes.Equal(got, c.plaintext) {
+		d.Wrong = fmt.Sprintf("%q, %v", got, refusal)
+	}
+	u.note(func(h *check.History) {
+		h.Decryptions = append(h.Decryptions, d)
+		u.counts["call decryption-checked"]++
+	})
+}
