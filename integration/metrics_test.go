@@ -270,7 +270,7 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	checkDoors(t, c)
 	for _, n := range c.Nodes {
 		text := string(metricsOf(t, n))
-		for _, secret := range append(slices.Clone(c.Shares), c.AccessKeyID, c.SecretAccessKey, "000000000000", "a description") {
+		for _, secret := range append(slices.Clone(c.Shares), c.AccessKeyID, c.SecretAccessKey, `"000000000000"`, ":000000000000:", "a description") {
 			if strings.Contains(text, secret) {
 				t.Errorf("the metrics of %s tell %q", n.Name, secret)
 			}

@@ -3,7 +3,8 @@
 // What Write makes is a gzip file like any other: gunzip, zcat and every program that takes several members (RFC 1952) read it
 // whole. New reads plain files and gzip files of others too, the latter from their beginning only.
 //
-// It promises that what is read is what was written, or an error: each member has its checksum, and so has the table. It does not
+// It promises that what is read is what was written, or an error: each member has its checksum, and so has the table. A file that
+// is cut exactly after a member is a shorter gzip file, just as a plain one can be cut after a line; the trail's chain shows that. It does not
 // promise that memory is small for a file that somebody forged: 64 MiB for a block.
 //
 // # Format

@@ -79,7 +79,7 @@ func TestAnyPlace(t *testing.T) {
 	}
 }
 
-// A bit that changed is an error, and so is an end that is missing: never another text.
+// A bit that changed is an error, and so is an end that is missing, unless whole members remain: never another text.
 func TestDamage(t *testing.T) {
 	text := lines(2*minBlock + 5)
 	for name, file := range map[string][]byte{"packed": packed(t, text), "gzip": zipped(t, text)} {
@@ -99,7 +99,11 @@ func TestDamage(t *testing.T) {
 			if all, err := read(bad); err == io.EOF && !bytes.Equal(all, text) {
 				t.Fatalf("%s: byte %d changed, and %d bytes are read", name, i, len(all))
 			}
-			if all, err := read(file[:i]); err == io.EOF && !bytes.Equal(all, text) {
+			all, err := read(file[:i])
+			if afterBlock := name == "packed" && len(all) > 0 && len(all)%minBlock == 0 && bytes.HasPrefix(text, all); afterBlock {
+				continue
+			}
+			if err == io.EOF && !bytes.Equal(all, text) {
 				t.Fatalf("%s: cut at %d of %d, and %d bytes are read", name, i, len(file), len(all))
 			}
 		}

@@ -223,7 +223,7 @@ func TestFetchLog(t *testing.T) {
 	token := w.Token(good())
 	_, err := w.verifier.Verify(context.Background(), w.provider, token)
 	wantFailure(t, err, Unreachable)
-	if !strings.Contains(log.String(), "503") || strings.Contains(err.Error(), "503") {
+	if !strings.Contains(log.String(), "503") || strings.Contains(strings.ReplaceAll(err.Error(), w.URL(), ""), "503") {
 		t.Errorf("log %q, error %q", log.String(), err)
 	}
 	for part := range strings.SplitSeq(token, ".") {

@@ -46,8 +46,8 @@ import (
 // Operator is the account that a Cluster begins with.
 const Operator = "000000000000"
 
-// Epoch is log time when a Cluster begins, in ms.
-const Epoch int64 = 1_800_000_000_000
+// Epoch is log time when a Cluster begins, in ms. It is in 2095, so that what expires by log time is still valid by the machine's clock.
+const Epoch int64 = 3_960_000_000_000
 
 // Credentials are an access key.
 type Credentials struct{ AccessKeyID, Secret string }
