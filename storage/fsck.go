@@ -82,6 +82,7 @@ type FsckOptions struct {
 type Report struct {
 	NodeID, ClusterID string
 	First, Last       uint64 // indexes in the log; 0: it is empty
+	LastTerm          uint64 // of the last intact entry
 	Entries           int    // in the log, all intact unless Problems says otherwise
 	Commands          int    // entries that are commands
 	Gaps              []Gap  // runs of missing indexes between First and Last
@@ -172,6 +173,7 @@ func (r *Report) checkEntry(l *LogStore, index uint64, o FsckOptions) {
 		return
 	}
 	r.Entries++
+	r.LastTerm = log.Term
 	if log.Type != raft.LogCommand {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,7 +42,10 @@ func ReadState(dir string) (Kept, error) {
 		}
 		return nil
 	}})
-	if err == nil && len(report.Problems) == 0 {
+	if slices.ContainsFunc(report.Snapshots, func(s storage.SnapshotReport) bool { return s.Term > report.LastTerm }) {
+		report.Last = 0 // whatever follows that snapshot in the log was never committed
+	}
+	if err == nil && len(report.Problems) == 0 && report.Last > 0 {
 		from := state.View().Index()
 		report, err = storage.Fsck(dir, storage.FsckOptions{Command: func(index uint64, data []byte) error {
 			if index > from {

@@ -23,7 +23,7 @@ type backlog struct {
 	applied atomic.Int64 // bytes of entries since the node started
 	saved   atomic.Int64 // how many of them the newest snapshot covers
 	state   atomic.Int64 // bytes of that snapshot
-	lost    atomic.Bool  // that snapshot cannot be read
+	lost    atomic.Bool  // that snapshot cannot be read, or Raft does not go on from it
 }
 
 func (b *backlog) add(bytes int64) {
@@ -89,6 +89,10 @@ func (s *ownSnapshot) Release() {
 	kept, err := s.n.kept.List()
 	if err == nil && len(kept) > 0 {
 		s.n.backlog.covered(s.applied, kept[0])
+		// Raft goes on from the snapshot that was finished last, even if a leader's later one was installed meanwhile.
+		if _, at := s.n.ends(); at.Index < kept[0].Index && kept[0].Index <= s.n.AppliedIndex() {
+			s.n.backlog.lose()
+		}
 		err = s.n.trim(kept)
 	}
 	if err != nil {

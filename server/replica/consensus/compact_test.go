@@ -158,3 +158,24 @@ func TestLogIsKeptByBytes(t *testing.T) {
 	a = startAlone(t, dir)
 	a.until("it has its state again", func() bool { return a.fsm.View().Digest() == want })
 }
+
+// A leader's snapshot was installed while this node wrote an earlier one of its own, which Raft then takes for the newest.
+func TestOwnSnapshotThatWasOvertaken(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir())
+	a.saveAfter(1)
+	installed := a.put(2)
+	state, err := a.fsm.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sink, err := a.kept.Create(raft.SnapshotVersionMax, installed, a.CurrentTerm(), a.GetConfiguration().Configuration(), 1, a.wire)
+	if err == nil {
+		err = state.Persist(sink)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	(&ownSnapshot{FSMSnapshot: state, n: a.Node, durable: true}).Release()
+	a.until("it sends a snapshot that its log goes on from", func() bool { return a.sends() >= installed })
+}

@@ -115,6 +115,9 @@ func (n *Node) start() (err error) {
 		snapshots.LeaveRoomFor(n.store)
 		err = storage.CheckStart(n.store, snapshots)
 	}
+	if err == nil {
+		err = checkRecovery(n.cfg.Dir, n.store, snapshots)
+	}
 	n.kept = snapshots
 	var cache *raft.LogCache
 	if err == nil {

@@ -29,7 +29,7 @@ type Recovery struct {
 // without do it only says what it would do. It is for when a majority of the voters has lost its data for good: what only
 // they had is lost, and what was on its way when the node stopped counts as written.
 //
-// Raft's new configuration becomes durable in one step, so that a crash leaves the old cluster or the new one. The new one begins an epoch, so
+// A crash leaves the old cluster, the new one, or a directory that does not start before Recover has run again. The new one begins an epoch, so
 // that the nodes of the old one are left behind, and one that was recovered from another directory, too. Its terms are
 // far above those of the old one: no entry of the two is taken for the same, should a directory of release 1 come back after all.
 func Recover(dir *storage.Dir, do bool) (Recovery, error) {
@@ -80,7 +80,12 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 	if r.Heard, err = heard(log); err != nil {
 		return Recovery{}, err
 	}
-	if r.Term, err = lastTerm(log, snapshots); err != nil || !do {
+	kept, err := snapshots.List()
+	if err != nil {
+		return Recovery{}, err
+	}
+	end, err := lastEntry(log, kept)
+	if r.Term = end.Term; err != nil || !do {
 		return r, err
 	}
 	term, err := log.GetUint64(currentTerm)
@@ -89,12 +94,66 @@ func recoverLog(dir *storage.Dir, log *storage.LogStore, do bool) (_ Recovery, e
 	}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: raft.ServerAddress(r.Name)}}}
 	all := &beginning{FSM: state(), latest: r.Latest}
-	if err := raft.RecoverCluster(config, all, log, log, snapshots, nowhere, alone); err != nil {
-		return Recovery{}, err
+	for _, step := range []func() error{
+		func() error { return noteRecovery(log, kept) },
+		func() error { return cutAfter(log, end.Index) },
+		func() error { return raft.RecoverCluster(config, all, log, log, snapshots, nowhere, alone) },
+		func() error { return failed },
+		// Only now: were the old cluster started after a recovery that failed, all its nodes would go on in the terms of the new one.
+		func() error { return log.SetUint64(currentTerm, term+termsApart) },
+		func() error { return forgive(log) },
+		func() error { return dir.SetEpochs(all.View().Began(), 0) },
+		func() error { return dir.SetRecovered(true) },
+		func() error { return log.Note(recoveryKey, nil) },
+	} {
+		if err := step(); err != nil {
+			return Recovery{}, err
+		}
 	}
 	r.Epoch, r.Latest = all.View().Began(), all.View().Began()
-	// Only now: were the old cluster started after a recovery that failed, all its nodes would go on in the terms of the new one.
-	return r, errors.Join(failed, log.SetUint64(currentTerm, term+termsApart), forgive(log), dir.SetEpochs(r.Epoch, 0), dir.SetRecovered(true))
+	return r, nil
+}
+
+func cutAfter(log raft.LogStore, index uint64) error {
+	last, err := log.LastIndex()
+	if err != nil || last <= index {
+		return err
+	}
+	return log.DeleteRange(index+1, last)
+}
+
+// recoveryKey is where a recovery that is under way has noted the newest snapshot from before it. Otherwise the note is empty.
+const recoveryKey = "lockstep.recovery"
+
+func newestOf(kept []*raft.SnapshotMeta) string {
+	if len(kept) == 0 {
+		return "none"
+	}
+	return kept[0].ID
+}
+
+// noteRecovery keeps the note of an earlier recovery that was interrupted.
+func noteRecovery(log *storage.LogStore, kept []*raft.SnapshotMeta) error {
+	if noted, err := log.Noted(recoveryKey); err != nil || len(noted) > 0 {
+		return err
+	}
+	return log.Note(recoveryKey, []byte(newestOf(kept)))
+}
+
+// checkRecovery refuses a directory whose recovery was interrupted after it had written its snapshot. Before that it is of the old cluster.
+func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.SnapshotStore) error {
+	noted, err := log.Noted(recoveryKey)
+	if err != nil || len(noted) == 0 {
+		return err
+	}
+	kept, err := snapshots.List()
+	if err != nil {
+		return err
+	}
+	if string(noted) != newestOf(kept) {
+		return fmt.Errorf("the recovery of this data directory was interrupted, and nothing is lost by that: finish it with 'lockstep operator recover --data-dir %s'", dir.Path())
+	}
+	return log.Note(recoveryKey, nil)
 }
 
 // beginning is the state of a recovered cluster: its snapshot is the first one of an epoch.
@@ -137,32 +196,14 @@ func whole(log raft.LogStore, snapshots raft.SnapshotStore) (*fsm.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, err := log.LastIndex()
-	for index := max(from, 1); err == nil && index <= last; index++ {
+	end, err := lastEntry(log, kept)
+	for index := max(from, 1); err == nil && index <= end.Index; index++ {
 		var entry raft.Log
 		if err = log.GetLog(index, &entry); err == nil && entry.Type == raft.LogCommand {
 			err, _ = state.Apply(&entry).(error)
 		}
 	}
 	return state.View(), err
-}
-
-// lastTerm returns the term of the last entry that is in a log or a snapshot.
-func lastTerm(log *storage.LogStore, snapshots *storage.SnapshotStore) (uint64, error) {
-	last, err := log.LastIndex()
-	if err != nil {
-		return 0, err
-	}
-	kept, err := snapshots.List()
-	if err != nil {
-		return 0, err
-	}
-	if len(kept) > 0 && kept[0].Index >= last {
-		return kept[0].Term, nil
-	}
-	var entry raft.Log
-	err = log.GetLog(last, &entry)
-	return entry.Term, err
 }
 
 // heard returns the highest index that this node remembers any member to have applied. Members report it only now and then, so the cluster

@@ -1,32 +1,107 @@
 package consensus
 
 import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
-// TestHeard reads back from the disk how far the furthest member said it was.
-func TestHeard(t *testing.T) {
-	log, err := storage.OpenLog(t.TempDir(), storage.LogOptions{})
+// mortal is a log that takes so many more writes.
+type mortal struct {
+	storage.Store
+	writes *int
+}
+
+func (s mortal) write(f func() error) error {
+	if *s.writes--; *s.writes < 0 {
+		return syscall.EIO
+	}
+	return f()
+}
+
+func (s mortal) Set(key, value []byte) error {
+	return s.write(func() error { return s.Store.Set(key, value) })
+}
+
+func (s mortal) DeleteRange(from, to uint64) error {
+	return s.write(func() error { return s.Store.DeleteRange(from, to) })
+}
+
+// withLog calls f with the log of a node that has stopped.
+func (a *alone) withLog(o storage.LogOptions, f func(*storage.LogStore) error) error {
+	a.t.Helper()
+	log, err := storage.OpenLog(a.cfg.Dir.RaftDir(), o)
 	if err != nil {
-		t.Fatal(err)
+		a.t.Fatal(err)
 	}
 	defer log.Close()
-	if index, err := heard(log); index != 0 || err != nil {
-		t.Errorf("with nothing remembered: %d, %v", index, err)
+	return f(log)
+}
+
+// A recovery is interrupted at one write after the other, from its snapshot on.
+func TestInterruptedRecoveryDoesNotStart(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "data")
+	a := startAlone(t, path)
+	a.put(1)
+	a.stop()
+	for _, writes := range []int{2, 2, 2, 3} {
+		dying := storage.LogOptions{Wrap: func(s storage.Store) storage.Store { return mortal{s, &writes} }}
+		if a.withLog(dying, func(log *storage.LogStore) error { _, err := recoverLog(a.cfg.Dir, log, true); return err }) == nil {
+			t.Fatal("it was not interrupted")
+		}
+		if _, err := Open(t.Context(), a.cfg); !strings.Contains(fmt.Sprint(err), "operator recover --data-dir "+path) {
+			t.Fatalf("a start: %v", err)
+		}
 	}
-	k, err := openKeeper(log, 0)
-	if err != nil {
+	if _, err := Recover(a.cfg.Dir, true); err != nil {
 		t.Fatal(err)
 	}
-	k.applied(10)
-	k.recall("ahead", recallRequest{Starts: 1, Applied: 30, Last: 31})
-	k.recall("behind", recallRequest{Starts: 1, Applied: 5, Last: 5})
-	if err := k.save(t.Context()); err != nil {
+	if keys := startAlone(t, path).fsm.View().Count(fsm.KindKey); keys != 1 {
+		t.Errorf("%d keys after the recovery", keys)
+	}
+}
+
+// A recovery that could not write its snapshot has changed nothing, whatever snapshots the node takes afterwards.
+func TestRecoveryThatHasNotBegunIsForgotten(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "data")
+	a := startAlone(t, path)
+	a.stop()
+	if err := a.withLog(storage.LogOptions{}, func(log *storage.LogStore) error { return noteRecovery(log, nil) }); err != nil {
 		t.Fatal(err)
 	}
-	if index, err := heard(log); index != 30 || err != nil {
-		t.Errorf("got %d, %v, want 30", index, err)
+	a = startAlone(t, path)
+	a.saveAfter(1)
+	a.stop()
+	startAlone(t, path)
+}
+
+// A former leader has installed a snapshot, and its log still ends with entries that were never committed.
+func TestRecoveryLeavesOutWhatASnapshotHasSuperseded(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "data")
+	a := startAlone(t, path)
+	snapshot := a.saveAfter(1)
+	a.stop()
+	if err := a.withLog(storage.LogOptions{}, func(log *storage.LogStore) error {
+		return log.StoreLog(&raft.Log{Index: snapshot.Index + 1, Term: snapshot.Term - 1, Data: fsm.EncodeCheckpoint(time.Now().UnixMilli())})
+	}); err != nil {
+		t.Fatal(err)
+	}
+	done, err := Recover(a.cfg.Dir, true)
+	if err != nil || done.Term != snapshot.Term {
+		t.Fatalf("term %d, want %d; %v", done.Term, snapshot.Term, err)
+	}
+	if began := startAlone(t, path).fsm.View().Began(); began != done.Epoch {
+		t.Errorf("it starts in epoch %d, want %d", began, done.Epoch)
 	}
 }

@@ -6,6 +6,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// lastEntry returns the end of what a log and its newest snapshot hold. Entries after the snapshot that have an earlier term do not count: they
+// were never committed. They stay until a leader sends others in their place, since Raft would refuse those if the old ones were gone.
+func lastEntry(log raft.LogStore, kept []*raft.SnapshotMeta) (logEnd, error) {
+	var snapshot logEnd
+	if len(kept) > 0 {
+		snapshot = logEnd{kept[0].Term, kept[0].Index}
+	}
+	last, err := log.LastIndex()
+	if err != nil || last <= snapshot.Index {
+		return snapshot, err
+	}
+	var entry raft.Log
+	if err := log.GetLog(last, &entry); err != nil || entry.Term < snapshot.Term {
+		return snapshot, err
+	}
+	return logEnd{entry.Term, last}, nil
+}
+
 // dropSuperseded deletes the entries up to the end of a snapshot that the state was restored from, unless the log leads to that snapshot.
 //
 // Raft, in v1.7.3, keeps a follower's log when it installs a leader's snapshot. That log may end with entries that were never committed.
