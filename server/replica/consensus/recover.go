@@ -150,7 +150,8 @@ func checkRecovery(dir *storage.Dir, log *storage.LogStore, snapshots raft.Snaps
 	if err != nil {
 		return err
 	}
-	if string(noted) != newestOf(kept) {
+	// Another snapshot can be the newest for other reasons: one was damaged, or release 1 has run here since. A recovery's has one member, from index 1.
+	if string(noted) != newestOf(kept) && len(kept) > 0 && kept[0].ConfigurationIndex == 1 && len(kept[0].Configuration.Servers) == 1 {
 		return fmt.Errorf("the recovery of this data directory was interrupted, and nothing is lost by that: finish it with 'lockstep operator recover --data-dir %s'", dir.Path())
 	}
 	return log.Note(recoveryKey, nil)

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,31 @@ import (
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/storage"
 )
+
+// TestHeard reads back from the disk how far the furthest member said it was.
+func TestHeard(t *testing.T) {
+	log, err := storage.OpenLog(t.TempDir(), storage.LogOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if index, err := heard(log); index != 0 || err != nil {
+		t.Errorf("with nothing remembered: %d, %v", index, err)
+	}
+	k, err := openKeeper(log, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	k.applied(10)
+	k.recall("ahead", recallRequest{Starts: 1, Applied: 30, Last: 31})
+	k.recall("behind", recallRequest{Starts: 1, Applied: 5, Last: 5})
+	if err := k.save(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if index, err := heard(log); index != 30 || err != nil {
+		t.Errorf("got %d, %v, want 30", index, err)
+	}
+}
 
 // mortal is a log that takes so many more writes.
 type mortal struct {
@@ -80,6 +106,19 @@ func TestRecoveryThatHasNotBegunIsForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	a = startAlone(t, path)
+	a.saveAfter(1)
+	a.stop()
+	startAlone(t, path)
+}
+
+// Release 1 does not know the note of a recovery that has failed, and goes on in the old cluster.
+func TestSnapshotOfTheOldClusterIsNoRecovery(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "data")
+	a := startAlone(t, path)
+	if err := errors.Join(noteRecovery(a.store, nil), a.AddNonvoter("other", "node2", 0, 0).Error()); err != nil {
+		t.Fatal(err)
+	}
 	a.saveAfter(1)
 	a.stop()
 	startAlone(t, path)
