@@ -2,6 +2,7 @@ package door
 
 import (
 	"context"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -254,7 +255,7 @@ func serverOf(h http.Handler, logger *slog.Logger, conns, each int) *http.Server
 	s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, IdleTimeout: idleTimeout,
 		WriteTimeout: writeTimeout, MaxHeaderBytes: headerLimit, ConnState: c.track, DisableGeneralOptionsHandler: true}
 	if logger != nil {
-		s.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelDebug)
+		s.ErrorLog = log.New(errorLog{logger}, "", 0)
 	}
 	return s
 }
