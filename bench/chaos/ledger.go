@@ -137,7 +137,9 @@ func (l *ledger) append(line []byte) error {
 // print sums all portions up, in 80 columns.
 func (l *ledger) print(w io.Writer) {
 	sum := portion{Counts: map[string]int{}}
+	begun := 0
 	for _, p := range l.portions {
+		begun += int(p.Next - p.First)
 		sum.Schedules, sum.Seconds, sum.Lived, sum.Failed = sum.Schedules+p.Schedules, sum.Seconds+p.Seconds, sum.Lived+p.Lived, append(sum.Failed, p.Failed...)
 		for name, n := range p.Counts {
 			sum.Counts[name] += n
@@ -153,6 +155,9 @@ func (l *ledger) print(w io.Writer) {
 	}
 	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "advice", "call", "FAILED"} {
 		printGroup(w, group, groups[group])
+	}
+	if begun > sum.Schedules {
+		fmt.Fprintf(w, "begun but not judged, since a run was interrupted: %d\n", begun-sum.Schedules)
 	}
 	if l.path != "" {
 		fmt.Fprintf(w, "commit %s, code %s, portions: %d\n", l.commit, l.code, len(l.portions))

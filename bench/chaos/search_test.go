@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,5 +56,28 @@ func TestPortionsOfTheSameCodeAddUp(t *testing.T) {
 	text, _ := os.ReadFile(filepath.Join(dir, "seed-7-short.txt"))
 	if short, err := chaos.Parse(string(text)); err != nil || len(short.Steps) != 1 {
 		t.Errorf("shortened to %v, %v", short, err)
+	}
+}
+
+// starved is a worker that the machine kills in schedule 3.
+type starved struct{ fragile }
+
+func (starved) play(_ context.Context, s chaos.Schedule) (o outcome, err error) {
+	if s.Seed == 3 {
+		err = errors.New("killed")
+	}
+	return o, err
+}
+
+func TestSummaryTellsOfSchedulesThatWereNotJudged(t *testing.T) {
+	s := search{options: options{seed: 1, schedules: 5, workers: 1}, schedule: chaos.Random, newPlayer: func() player { return starved{} }}
+	done, err := s.run(t.Context())
+	var book ledger
+	if err == nil || book.add(done) != nil {
+		t.Fatal(err)
+	}
+	var summary strings.Builder
+	if book.print(&summary); !strings.Contains(summary.String(), "interrupted: 1\n2 schedules") {
+		t.Error(&summary)
 	}
 }

@@ -72,8 +72,11 @@ func (u *users) lastUse(ctx context.Context, r *right) error {
 	if err := u.read(ctx, n, check.Op{Object: description}); err != nil {
 		return err
 	}
-	if op.Outcome = outcome(u.encrypt(ctx, u.rng, n, r.user, r.key)); op.Outcome == check.Done {
+	err := u.encrypt(ctx, u.rng, n, r.user, r.key)
+	if op.Outcome = outcome(err); op.Outcome == check.Done {
 		op.Value = check.Granted
+	} else if op.Outcome != check.Refused {
+		return err // that was no read: the look is repeated
 	}
 	u.record(&op)
 	return nil

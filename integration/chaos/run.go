@@ -132,6 +132,9 @@ func (r *run) end() error {
 	}
 	for _, n := range r.nodes {
 		err = errors.Join(err, r.awaitDown(n), r.readTrail(n))
+		if line := n.Panic(); line != "" {
+			r.history.Internal = n.name + " logs: " + line
+		}
 	}
 	if r.http != nil {
 		r.http.CloseIdleConnections()

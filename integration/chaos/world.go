@@ -6,6 +6,7 @@ package chaos
 import (
 	"context"
 	"net"
+	"strings"
 	"time"
 )
 
@@ -38,6 +39,8 @@ type Machine interface {
 	Start(flags map[string]string, old bool) error
 	// Down reports whether the process is gone and has let go of its files. If it ended by itself, why is what it said last.
 	Down() (down bool, why string)
+	// Panic returns the first line in the logs of the machine's nodes that TellsOfPanic, or "". A node survives some panics.
+	Panic() string
 	// End ends the node, if it runs, frozen or not. Down tells when it is over.
 	End(how Ending) error
 	// Freeze stops the process where it is, or lets it go on.
@@ -51,6 +54,9 @@ type Machine interface {
 	// Image returns the files of DataDir at one moment, also while the node runs.
 	Image() (Files, error)
 }
+
+// TellsOfPanic reports whether a line of a node's log does.
+func TellsOfPanic(line string) bool { return strings.Contains(line, "panic") }
 
 // The directories of a node on its machine's disk.
 const (

@@ -19,7 +19,7 @@ type History struct {
 	Upgraded   time.Duration // when the last member first ran the new release
 	LevelTaken time.Duration // when a node first showed the new level; 0: none did
 
-	Internal string // an answer in which a node blames itself, as after a panic, or ""
+	Internal string // an answer or a log line in which a node blames itself, as after a panic, or ""
 	Stuck    string // why the cluster did not come back after all faults had ended, or ""
 }
 

@@ -74,4 +74,8 @@ var Bugs = []Bug{
 		{"server/replica/levels.go", "if len(why) == 0 && !s.Held", "if BUG && 2*len(why) < len(r.raft.Servers()) { why, s.Waiting = nil, nil }; OLD"},
 		{"server/replica/levels.go", "return strings.Join(all,", "if BUG && 2*len(all) < len(members) { all = nil }; OLD"},
 	}},
+	// Now and then a call of another node panics. The node survives that, and the caller tries again.
+	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, Sign: "panicked", edits: []edit{
+		{"transport/serve.go", "return handler(ctx, s.stream.peer, payload)", `if BUG && plantedNow().UnixMilli()%1000 == 7 { panic("planted") }; OLD`},
+	}},
 }

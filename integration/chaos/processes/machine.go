@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,6 +31,7 @@ type machine struct {
 	logs     *log.Logger
 	answered chan struct{}
 	running  sync.WaitGroup
+	logged   atomic.Value // string: the first panic; not under mu, which must not hold up a node that logs
 
 	mu     sync.Mutex // guards the rest
 	disk   *disk
@@ -120,8 +122,16 @@ func (m *machine) lastWords(said io.Reader) (last string, crashed bool) {
 		case !strings.HasPrefix(last, "lockstep: "): // the program's error may overtake its log
 			last = line
 		}
+		if chaos.TellsOfPanic(line) {
+			m.logged.CompareAndSwap(nil, line)
+		}
 		m.logs.Printf("machine %d: %s", m.number, line)
 	}
+}
+
+func (m *machine) Panic() string {
+	line, _ := m.logged.Load().(string)
+	return line
 }
 
 func (m *machine) Down() (bool, string) {

@@ -28,6 +28,7 @@ type machine struct {
 	rng     *rand.Rand
 	process *process // nil: down
 	why     string
+	logged  string // the first panic
 	disk    chaos.Disk
 	frozen  bool
 	changed chan struct{} // closed and replaced when a write that waits should look again
@@ -78,7 +79,7 @@ func (m *machine) Start(flags map[string]string, old bool) error {
 func (p *process) seams(cfg server.Config, old bool) server.Seams {
 	network := p.world.net
 	s := server.Seams{
-		Version: "new", Logger: slog.New(slog.DiscardHandler), Clock: &p.clock,
+		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: answers{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
@@ -89,24 +90,27 @@ func (p *process) seams(cfg server.Config, old bool) server.Seams {
 	if old {
 		s.Version, s.Level = "old", 1
 	}
-	if p.world.trace != nil {
-		s.Logger = slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == slog.TimeKey {
-				return slog.Attr{}
-			}
-			return a
-		}}))
-	}
 	return s
+}
+
+func withoutTime(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.TimeKey {
+		return slog.Attr{}
+	}
+	return a
 }
 
 // Write takes a line of the node's log.
 func (p *process) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.remains == nil {
-		fmt.Fprintf(p.world.trace, "%8.4f   %s", time.Since(p.world.begun).Seconds(), line)
+	if p.remains != nil {
+		return len(line), nil
 	}
+	if p.logged == "" && chaos.TellsOfPanic(string(line)) {
+		p.logged = string(line)
+	}
+	fmt.Fprintf(p.world.trace, "%8.4f   %s", time.Since(p.world.begun).Seconds(), line)
 	return len(line), nil
 }
 
@@ -152,6 +156,12 @@ func (m *machine) Down() (bool, string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.process == nil, m.why
+}
+
+func (m *machine) Panic() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.logged
 }
 
 func (m *machine) End(how chaos.Ending) error {

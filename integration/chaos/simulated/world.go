@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/simnet"
 )
 
-// Run plays a schedule. trace, if not nil, gets what happens, with the nodes' logs.
+// Run plays a schedule. trace gets what happens, with the nodes' logs.
 func Run(t *testing.T, s chaos.Schedule, trace io.Writer) (result chaos.Result) {
 	dir, err := os.MkdirTemp("", "lockstep-simulated-")
 	if err != nil {
