@@ -24,6 +24,8 @@ func (r *run) beside(what string, f func(context.Context) error) error {
 		err := f(ctx)
 		if r.say("operator: %s: %v", what, err); err == nil {
 			r.count("succeeded " + what)
+		} else if codeOf(err) == kms.CodeInternal {
+			r.note(func(h *check.History) { h.Internal = "the operator's " + what + ": " + err.Error() })
 		}
 	})
 	return nil

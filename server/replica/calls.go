@@ -164,14 +164,14 @@ func atLeader[Q, A any](ctx context.Context, r *Replica, method string, q Q, loc
 	}
 }
 
-// changeMembers is atLeader for a change in several steps. A leader that is lost may have written the record, and the next one does the rest.
-func changeMembers[Q any](ctx context.Context, r *Replica, method string, q Q, local func(context.Context, Q) (uint64, error)) (uint64, error) {
+// changeAtLeader is atLeader for an operator's change. A leader that is lost or silent may have begun it, and the next one does the rest.
+func changeAtLeader[Q, A any](ctx context.Context, r *Replica, method string, q Q, local func(context.Context, Q) (A, error)) (A, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
 	defer cancel()
 	changes, led := r.raft.LeaderChanges(), r.raft.LeaderName() != ""
-	index, err := atLeader(ctx, r, method, q, local)
+	a, err := atLeader(ctx, r, method, q, local)
 	if err != nil && rpc.Elsewhere(err) && (led || r.raft.LeaderChanges() != changes) {
-		return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "the change may or may not have been begun, and it is safe to repeat: %v", err)
+		err = rpc.Errorf(rpc.KindOutcomeUnknown, "the change may or may not have been begun, and it is safe to repeat: %v", err)
 	}
-	return index, err
+	return a, err
 }

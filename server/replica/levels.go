@@ -164,7 +164,7 @@ func (r *Replica) TakeLevel(ctx context.Context) (index uint64, err error) {
 	if s := r.levelsSeen(nil); len(s.Waiting) > 0 { // the leader may be of them, and not know what is asked
 		return 0, errInTheWay(s.Next, s.Reason)
 	}
-	s, err := atLeader(ctx, r, methodLevels, levelsRequest{Take: true}, r.serveLevels)
+	s, err := changeAtLeader(ctx, r, methodLevels, levelsRequest{Take: true}, r.serveLevels)
 	if err != nil {
 		return 0, err
 	}

@@ -436,7 +436,7 @@ func (r *Replica) Remove(ctx context.Context, name string) (index uint64, err er
 }
 
 func (r *Replica) askAdmin(ctx context.Context, q adminRequest) (uint64, error) {
-	index, err := changeMembers(ctx, r, methodAdmin, q, r.admin)
+	index, err := changeAtLeader(ctx, r, methodAdmin, q, r.admin)
 	if q.Remove && q.Name == r.name && rpc.WasRemoved(err) {
 		return r.fsm.View().Index(), nil // the answer did not reach this node any more: it is out
 	}

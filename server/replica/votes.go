@@ -27,7 +27,7 @@ type leadRequest struct {
 
 // SetVote gives the member called name a vote, which it has as soon as it has caught up, or takes it until it is given again.
 func (r *Replica) SetVote(ctx context.Context, name string, vote bool) (index uint64, err error) {
-	return changeMembers(ctx, r, methodVote, voteRequest{name, vote}, r.serveVote)
+	return changeAtLeader(ctx, r, methodVote, voteRequest{name, vote}, r.serveVote)
 }
 
 func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
@@ -70,13 +70,7 @@ func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) 
 
 // Lead has the member called name lead, or with "" the fittest other one, and returns who leads then.
 func (r *Replica) Lead(ctx context.Context, name string) (leader string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
-	defer cancel()
-	leader, err = atLeader(ctx, r, methodLead, leadRequest{name, r.raft.LeaderName()}, r.serveLead)
-	if rpc.KindOf(err) == rpc.KindNotLeader {
-		return "", r.noLeader()
-	}
-	return leader, err
+	return changeAtLeader(ctx, r, methodLead, leadRequest{name, r.raft.LeaderName()}, r.serveLead)
 }
 
 func (r *Replica) serveLead(ctx context.Context, q leadRequest) (string, error) {

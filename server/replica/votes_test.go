@@ -69,6 +69,24 @@ func TestNeededVotesStay(t *testing.T) {
 	leader.put("x")
 }
 
+// An order that gets no answer from the leader is not this node's fault, and may have been carried out.
+func TestOrdersWithoutAnAnswer(t *testing.T) {
+	for name, order := range map[string]func(context.Context, *Replica) error{
+		"vote":  func(ctx context.Context, r *Replica) error { _, err := r.SetVote(ctx, r.name, true); return err },
+		"lead":  func(ctx context.Context, r *Replica) error { _, err := r.Lead(ctx, ""); return err },
+		"level": func(ctx context.Context, r *Replica) error { _, err := r.TakeLevel(ctx); return err },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, 3, func(c *simCluster) {
+				c.run(names(3)...)
+				asker := c.others(c.settled())[0]
+				c.cut(asker.name, false, true, true)
+				wantKind(c.t, order(context.Background(), asker.r), rpc.KindOutcomeUnknown)
+			})
+		})
+	}
+}
+
 // Leadership goes to who is named, or to another node, and not to one that could not lead.
 func TestLeadershipIsTransferred(t *testing.T) {
 	c := newCluster(t, names(3)...)
