@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -18,6 +19,8 @@ type faults struct {
 	fail error         // guarded by mu
 	held int           // guarded by mu: writes that wait
 	note []byte        // guarded by mu: what the node notes of itself and the others
+
+	term atomic.Pointer[chan struct{}] // a new term is stored once it is closed
 }
 
 // noted returns what the node's disk has of what it notes.
@@ -66,6 +69,9 @@ func (s faultyStore) StoreLogs(logs []*raft.Log) error {
 }
 
 func (s faultyStore) Set(key, value []byte) error {
+	if stored := s.f.term.Load(); stored != nil && string(key) == "CurrentTerm" {
+		<-*stored
+	}
 	err := s.Store.Set(key, value)
 	if err == nil && string(key) == "lockstep.memory" {
 		s.f.mu.Lock()

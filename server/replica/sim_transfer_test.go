@@ -49,3 +49,31 @@ func TestFailedHandOversLeaveTheLeaderWorking(t *testing.T) {
 		})
 	}
 }
+
+// A successor with a slow disk hears heartbeats while it stands for election, and falls behind. Then its vote is needed.
+func TestFailedSuccessorVotesForAnother(t *testing.T) {
+	t.Parallel()
+	simulate(t, 1, 3, func(c *simCluster) {
+		c.run()
+		leader := c.settled()
+		slow, other := c.others(leader)[0], c.others(leader)[1]
+		c.writeEverywhere("before")
+		stored := make(chan struct{})
+		slow.faults.term.Store(&stored)
+		failed := leader.r.raft.Transfer(context.Background(), raft.Server{ID: raft.ServerID(slow.r.nodeID), Address: raft.ServerAddress(slow.name)})
+		c.until("a write without it", func() bool { return c.try(context.Background(), leader, "meanwhile") == nil })
+		c.kill(leader.name)
+		noted, _ := slow.r.raft.LeaderWithID()
+		named := slow.r.Status().LeaderName
+		close(stored)
+		if failed == nil || string(noted) != leader.name {
+			c.t.Fatalf("Raft no longer makes this mistake: the transfer says %v, and the candidate follows %q", failed, noted)
+		}
+		if named != "" {
+			c.t.Errorf("a candidate says that %s leads", named)
+		}
+		if next := c.leader(); next != other {
+			c.t.Errorf("%s leads without the last write", next.name)
+		}
+	})
+}

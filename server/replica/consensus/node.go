@@ -256,12 +256,6 @@ func (n *Node) Voters() (all []raft.Server) {
 	return all
 }
 
-// LeaderName is the name of the node that leads as far as known here, or "".
-func (n *Node) LeaderName() string {
-	name, _ := n.LeaderWithID()
-	return string(name)
-}
-
 // Has reports whether the node with that id is in the configuration.
 func (n *Node) Has(id string) bool {
 	return slices.ContainsFunc(n.Servers(), func(s raft.Server) bool { return string(s.ID) == id })

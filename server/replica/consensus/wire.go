@@ -162,6 +162,7 @@ func (w wire) judge(asked raft.RPC, candidate raft.Server, log logEnd, no any) {
 		asked.Respond(no, nil)
 		return
 	}
+	w.n.overlookFormerLeader(asked.Command)
 	w.pass(asked)
 }
 
