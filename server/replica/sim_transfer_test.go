@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,14 +59,16 @@ func TestFailedSuccessorVotesForAnother(t *testing.T) {
 		leader := c.settled()
 		slow, other := c.others(leader)[0], c.others(leader)[1]
 		c.writeEverywhere("before")
-		stored := make(chan struct{})
+		term, stored := leader.r.raft.CurrentTerm(), make(chan struct{})
+		store := sync.OnceFunc(func() { close(stored) })
+		defer store()
 		slow.faults.term.Store(&stored)
 		failed := leader.r.raft.Transfer(context.Background(), raft.Server{ID: raft.ServerID(slow.r.nodeID), Address: raft.ServerAddress(slow.name)})
 		c.until("a write without it", func() bool { return c.try(context.Background(), leader, "meanwhile") == nil })
 		c.kill(leader.name)
 		noted, _ := slow.r.raft.LeaderWithID()
 		named := slow.r.Status().LeaderName
-		close(stored)
+		store()
 		if failed == nil || string(noted) != leader.name {
 			c.t.Fatalf("Raft no longer makes this mistake: the transfer says %v, and the candidate follows %q", failed, noted)
 		}
@@ -74,6 +77,9 @@ func TestFailedSuccessorVotesForAnother(t *testing.T) {
 		}
 		if next := c.leader(); next != other {
 			c.t.Errorf("%s leads without the last write", next.name)
+		}
+		if now := other.r.raft.CurrentTerm(); now > term+2 { // one for the transfer, one for the election
+			c.t.Errorf("it took from term %d to %d", term, now)
 		}
 	})
 }

@@ -80,6 +80,7 @@ func TestOrdersWithoutAnAnswer(t *testing.T) {
 			simulate(t, 1, 3, func(c *simCluster) {
 				c.run(names(3)...)
 				asker := c.others(c.settled())[0]
+				c.until("it knows every member's release", func() bool { return len(asker.r.levelsSeen(nil).Waiting) == 0 })
 				c.cut(asker.name, false, true, true)
 				wantKind(c.t, order(context.Background(), asker.r), rpc.KindOutcomeUnknown)
 			})
