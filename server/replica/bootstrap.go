@@ -137,6 +137,10 @@ func (r *Replica) formOrJoin(ctx context.Context) error {
 // node of the list is there, has the same list and no state. None and no error: one has state, which
 // shows that the cluster was formed already.
 func formation(list []Peer, name string, own statusAnswer, peers map[string]statusAnswer) ([]raft.Server, error) {
+	// Before the lists are compared: they differ while members are replaced, and only forming needs them equal.
+	if slices.ContainsFunc(list, func(p Peer) bool { return p.Name != name && peers[p.Name].HasState }) {
+		return nil, nil
+	}
 	first := !own.Replica
 	var servers []raft.Server
 	var missing []string
@@ -144,8 +148,6 @@ func formation(list []Peer, name string, own statusAnswer, peers map[string]stat
 		answer, ok := peers[p.Name]
 		if p.Name == name {
 			answer, ok = own, true
-		} else if ok && answer.HasState {
-			return nil, nil
 		}
 		first = first && (name <= p.Name || answer.Replica)
 		switch {

@@ -104,6 +104,7 @@ func TestFormation(t *testing.T) {
 		{"one has state", "a", map[string]statusAnswer{"b": fresh("2"), "c": state}, false, ""},
 		{"one has state, one is missing", "a", map[string]statusAnswer{"c": state}, false, ""},
 		{"another list", "a", map[string]statusAnswer{"b": fresh("2"), "c": other}, false, rpc.KindRefused},
+		{"another list, and one has state", "a", map[string]statusAnswer{"b": other, "c": state}, false, ""},
 	} {
 		servers, err := formation(list, tt.name, fresh("own"), tt.peers)
 		if (len(servers) == 3) != tt.forms || len(servers) != 3 && servers != nil || rpc.KindOf(err) != tt.kind {
