@@ -37,6 +37,7 @@ type options struct {
 	clients  string
 	warmUp   time.Duration
 	duration time.Duration
+	size     int
 	uses     int
 	basePort int
 }
@@ -47,6 +48,7 @@ func main() {
 	flag.StringVar(&o.clients, "clients", "32,256", "numbers of clients, comma-separated")
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "load before each measurement")
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "each measurement")
+	flag.IntVar(&o.size, "size", lab.CreationBytes, "bytes of a command that raft alone replicates")
 	flag.IntVar(&o.uses, "uses", 1000, "keys created on one node and used on another")
 	flag.IntVar(&o.basePort, "base-port", 28200, "API port of the cluster's first node")
 	flag.Parse()
@@ -142,7 +144,7 @@ func again(ctx context.Context, step func() error) (err error) {
 
 // measureRaft runs bench/raft.
 func measureRaft(ctx context.Context, o options, dir string, clients int) (bare, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(dir, "raft"), "-dir", dir, "-clients", strconv.Itoa(clients),
+	cmd := exec.CommandContext(ctx, filepath.Join(dir, "raft"), "-dir", dir, "-clients", strconv.Itoa(clients), "-size", strconv.Itoa(o.size),
 		"-warm-up", o.warmUp.String(), "-duration", o.duration.String())
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()

@@ -6,6 +6,9 @@ import (
 	"net/http"
 )
 
+// CreationBytes is what a new key takes in a log entry that it shares, by TestBytesInTheLog of kms/service.
+const CreationBytes = 556
+
 // keysAnAccount stays under the limit of keys in one account.
 const keysAnAccount = 50_000
 

@@ -63,7 +63,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "folder on the disk to measure")
 	flag.IntVar(&o.clients, "clients", 32, "clients, each waiting for its command")
-	flag.IntVar(&o.size, "size", 1400, "bytes of a command")
+	flag.IntVar(&o.size, "size", lab.CreationBytes, "bytes of a command")
 	flag.DurationVar(&o.warmUp, "warm-up", time.Second, "load before the measurement")
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "measurement")
 	flag.Parse()
