@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -19,10 +20,19 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// awsRefusals are the exceptions that say something about the state. A signature can also be refused because a clock is off.
+// awsRefusals are the exceptions that the checker tells apart. A signature can also be refused because a clock is off.
 var awsRefusals = map[string]kms.Code{
 	"NotFoundException": kms.CodeNotFound, "DisabledException": kms.CodeKeyDisabled,
 	"AccessDeniedException": kms.CodeAccessDenied, "InvalidCiphertextException": kms.CodeInvalidCiphertext,
+	"KMSInternalException": kms.CodeInternal, // users change nothing at this door, so no outcome is unknown
+}
+
+// code is the refusal as the REST door would name it, as far as the checker cares.
+func (a AWSAnswer) code() kms.Code {
+	if strings.Contains(a.Message, "audit record") { // AWS has no exception for that
+		return kms.CodeAuditBlocked
+	}
+	return cmp.Or(awsRefusals[a.Error], kms.CodeUnavailable)
 }
 
 // callAWS makes one call at the AWS door.
@@ -37,7 +47,7 @@ func (r *run) callAWS(ctx context.Context, n *node, who *identity, operation str
 	a, err := c.CallAWS(ctx, AWSCall{Endpoint: n.api, CAFile: filepath.Join(r.certs, transport.CACertFile),
 		AccessKeyID: who.id, Secret: who.secret, Operation: operation, Request: request})
 	if err == nil && a.Error != "" {
-		err = kms.Errorf(cmp.Or(awsRefusals[a.Error], kms.CodeUnavailable), "%s", a.Error)
+		err = kms.Errorf(a.code(), "%s: %s", a.Error, a.Message)
 	}
 	if r.answered(n, begin, a.RequestID, err); err == nil {
 		r.count("call done-at-AWS-door")
@@ -71,7 +81,8 @@ func (s signed) CallAWS(ctx context.Context, c AWSCall) (AWSAnswer, error) {
 	defer got.Body.Close()
 	var a struct {
 		AWSMessage
-		Type string `json:"__type"`
+		Type    string `json:"__type"`
+		Message string
 	}
 	if body, err = io.ReadAll(got.Body); err == nil {
 		err = json.Unmarshal(body, &a)
@@ -79,5 +90,5 @@ func (s signed) CallAWS(ctx context.Context, c AWSCall) (AWSAnswer, error) {
 	if got.StatusCode != http.StatusOK {
 		a.Type = cmp.Or(a.Type, got.Status)
 	}
-	return AWSAnswer{RequestID: got.Header.Get("X-Amzn-Requestid"), Error: a.Type, AWSMessage: a.AWSMessage}, err
+	return AWSAnswer{RequestID: got.Header.Get("X-Amzn-Requestid"), Error: a.Type, Message: a.Message, AWSMessage: a.AWSMessage}, err
 }

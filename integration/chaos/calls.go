@@ -73,18 +73,20 @@ func outcome(err error) check.Outcome {
 	return check.Failed
 }
 
-// answered notes a call that the audit trail must show: one that a node has decided.
+// answered notes how a call ended. The audit trail must show every answer of a node, except the one that says that it cannot.
 func (r *run) answered(n *node, begin time.Duration, requestID string, err error) {
 	if err != nil {
 		r.say("%s, asked at %.4f: %v", n.name, begin.Seconds(), err)
 	}
-	how := outcome(err)
+	how, code := outcome(err), codeOf(err)
+	// A node can give the other refusals before it knows the caller.
+	known := how == check.Done || how == check.Refused && code != kms.CodeUnauthenticated || code == kms.CodeOutcomeUnknown || code == kms.CodeNoQuorum
 	r.note(func(h *check.History) {
-		if codeOf(err) == kms.CodeInternal {
+		if code == kms.CodeInternal {
 			h.Internal = n.name + " answers: " + err.Error()
 		}
-		if r.counts["call "+string(how)]++; how == check.Done || how == check.Refused || codeOf(err) == kms.CodeOutcomeUnknown || codeOf(err) == kms.CodeNoQuorum {
-			h.Answers = append(h.Answers, check.Answer{Node: n.name, RequestID: requestID, Begin: begin, End: r.now(), Stranger: codeOf(err) == kms.CodeUnauthenticated})
+		if r.counts["call "+string(how)]++; err == nil || code != "" && code != kms.CodeAuditBlocked {
+			h.Answers = append(h.Answers, check.Answer{Node: n.name, RequestID: requestID, Begin: begin, End: r.now(), Stranger: !known})
 		}
 	})
 }

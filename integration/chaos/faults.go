@@ -79,8 +79,8 @@ func end(how Ending) action {
 
 func disk(d Disk) action {
 	return func(_ *run, n *node, _ int) error {
-		if d == DiskFailing && n.ending == Stop {
-			n.ending = Kill // the repair may be its end
+		if (d == DiskFull || d == DiskFailing) && n.ending == Stop {
+			n.ending = Kill // it may end before it can write again, or by the repair
 		}
 		return n.Disk(d)
 	}

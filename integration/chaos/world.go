@@ -107,6 +107,7 @@ type AWSCall struct {
 type AWSAnswer struct {
 	RequestID string
 	Error     string // the name of the exception, or ""
+	Message   string // of the exception
 	AWSMessage
 }
 

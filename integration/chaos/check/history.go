@@ -90,7 +90,7 @@ type Decryption struct {
 type Answer struct {
 	Node, RequestID string
 	Begin, End      time.Duration
-	Stranger        bool // the caller was not authenticated: the trail may only count it
+	Stranger        bool // the caller may not have been authenticated: the trail may only count it
 }
 
 // Trail is what a node's audit files hold in the end.

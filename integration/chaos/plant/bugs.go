@@ -51,6 +51,10 @@ var Bugs = []Bug{
 	{Name: "answer-before-record", Rules: []check.Rule{check.Audited}, edits: []edit{
 		{"audit/log.go", "g, err := l.enqueue(line)", "OLD; if BUG && err == nil { return nil }"},
 	}},
+	// A sealed node turns callers away without a record.
+	{Name: "refusal-without-record", Rules: []check.Rule{check.Audited}, edits: []edit{
+		{"kms/gate/record.go", "blocked := r.Audit.Append(&rec)", "if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
+	}},
 	// A caller's permissions stay cached until the access key changes, whatever becomes of the policies.
 	{Name: "stale-policy", Rules: []check.Rule{check.Revocation}, edits: []edit{
 		{"kms/catalog/catalog.go", "s.view.Store(b.publish(batch.View))", `before := s.view.Load(); OLD

@@ -30,7 +30,8 @@ def ask(call):
     try:
         answer = getattr(kms, METHODS[call["Operation"]])(**request)
     except ClientError as refusal:
-        answer = {**refusal.response, "Error": refusal.response["Error"].get("Code") or "Unnamed"}
+        error = refusal.response["Error"]
+        answer = {**refusal.response, "Error": error.get("Code") or "Unnamed", "Message": error.get("Message")}
     answer["RequestID"] = answer.pop("ResponseMetadata").get("RequestId")
     return {name: base64.b64encode(value).decode() if name in BLOBS else value for name, value in answer.items()}
 
