@@ -119,7 +119,8 @@ func TestHealthyRecoversByItself(t *testing.T) {
 		t.Fatalf("a healthy log: %v, %s", err, m.bytes())
 	}
 	m.set(errors.New("full"))
-	if err := l.Append(sample()); kms.CodeOf(err) != kms.CodeAuditBlocked {
+	// AWS has no exception for this refusal, so the simulator knows it by these words.
+	if err := l.Append(sample()); kms.CodeOf(err) != kms.CodeAuditBlocked || !strings.Contains(err.Error(), "audit record") {
 		t.Fatal(err)
 	}
 	if err := l.Healthy(); kms.CodeOf(err) != kms.CodeAuditBlocked || !l.Stats().Blocked {

@@ -73,14 +73,16 @@ func outcome(err error) check.Outcome {
 	return check.Failed
 }
 
+// onlyToKnownCallers are the failures that cannot come before authentication.
+var onlyToKnownCallers = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
+
 // answered notes how a call ended. The audit trail must show every answer of a node, except the one that says that it cannot.
 func (r *run) answered(n *node, begin time.Duration, requestID string, err error) {
 	if err != nil {
 		r.say("%s, asked at %.4f: %v", n.name, begin.Seconds(), err)
 	}
 	how, code := outcome(err), codeOf(err)
-	// A node can give the other refusals before it knows the caller.
-	known := how == check.Done || how == check.Refused && code != kms.CodeUnauthenticated || code == kms.CodeOutcomeUnknown || code == kms.CodeNoQuorum
+	known := how == check.Done || how == check.Refused && code != kms.CodeUnauthenticated || slices.Contains(onlyToKnownCallers, code)
 	r.note(func(h *check.History) {
 		if code == kms.CodeInternal {
 			h.Internal = n.name + " answers: " + err.Error()

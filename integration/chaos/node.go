@@ -184,7 +184,7 @@ func (r *run) finish(n *node, how Ending) error {
 // noteEnding notes what the last end of a node that is down may have cost its audit trail.
 func (r *run) noteEnding(n *node) {
 	if n.ending != Stop {
-		n.trail.Crashed = r.now()
+		n.trail.Crashes = append(n.trail.Crashes, r.now())
 	}
 	if (n.ending == PowerCut || n.ending == TornWrite) && r.settings["audit-durability"] == "write" {
 		n.trail.Unsynced = r.now()

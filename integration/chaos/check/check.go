@@ -72,7 +72,7 @@ func (h *History) unrecorded() string {
 	counted := map[string]int{}
 	for _, a := range h.Answers {
 		switch t := h.Trails[a.Node]; {
-		case t.Recorded[a.RequestID], a.Begin < t.Unsynced, a.Stranger && a.Begin < t.Crashed:
+		case t.Recorded[a.RequestID], a.Begin < t.Unsynced, a.Stranger && h.justBeforeACrash(a):
 		case a.Stranger && counted[a.Node] < t.Counted:
 			counted[a.Node]++
 		default:
@@ -80,6 +80,19 @@ func (h *History) unrecorded() string {
 		}
 	}
 	return ""
+}
+
+// counting is how long a node may take to hand a count to its trail: a second, and as much again for a late timer.
+const counting = 2 * time.Second
+
+// justBeforeACrash reports whether the node may have ended before it wrote the count of an answer. A trail is written in order, so a much
+// later record of the same run shows that it did not.
+func (h *History) justBeforeACrash(a Answer) bool {
+	t := h.Trails[a.Node]
+	next, _ := slices.BinarySearch(t.Crashes, a.Begin)
+	return next < len(t.Crashes) && !slices.ContainsFunc(h.Answers, func(later Answer) bool {
+		return later.Node == a.Node && a.End+counting < later.Begin && later.End < t.Crashes[next] && t.Recorded[later.RequestID]
+	})
 }
 
 func (h *History) disagreement() string {

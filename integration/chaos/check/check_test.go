@@ -81,11 +81,33 @@ func TestOtherRules(t *testing.T) {
 	judge(t, "recorded and counted", trail(Trail{Recorded: map[string]bool{"1": true}, Counted: 1}, user, stranger), "")
 	judge(t, "too few counted", trail(Trail{Counted: 1}, stranger, stranger), Audited)
 	judge(t, "a user is counted", trail(Trail{Counted: 1}, user), Audited)
-	judge(t, "lost with a kill", trail(Trail{Crashed: 3 * s}, user), Audited)
+	judge(t, "lost with a kill", trail(Trail{Crashes: []time.Duration{3 * s}}, user), Audited)
 	judge(t, "lost with the power", trail(Trail{Unsynced: 3 * s}, user), "")
 
 	judge(t, "one index", History{States: []State{{Index: 1}, {Index: 1, Digest: [32]byte{1}}}}, Agreement)
 	judge(t, "two indexes", History{States: []State{{Index: 1}, {Index: 2, Digest: [32]byte{1}}}}, "")
 	judge(t, "early level", History{LevelTaken: s, Upgraded: 2 * s}, Level)
 	judge(t, "stuck", History{Stuck: "no leader"}, Recovers)
+	judge(t, "internal", History{Internal: "it blames itself"}, Recovers)
+}
+
+func TestACrashExcusesOnlyTheLastCounts(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		crashes  []time.Duration
+		recorded time.Duration // when the node gave an answer that is in its trail
+		want     Rule
+	}{
+		"no crash":                   {nil, s, Audited},
+		"a crash before":             {[]time.Duration{s}, s, Audited},
+		"a crash after":              {[]time.Duration{9 * s}, s, ""},
+		"a record in the same while": {[]time.Duration{9 * s}, 3 * s, ""},
+		"a much later record":        {[]time.Duration{9 * s}, 5 * s, Audited},
+		"a record of the next run":   {[]time.Duration{s, 4 * s, 9 * s}, 5 * s, ""},
+	} {
+		judge(t, name, History{
+			Answers: []Answer{{RequestID: "1", Begin: 2 * s, End: 2 * s, Stranger: true}, {RequestID: "2", Begin: c.recorded, End: c.recorded}},
+			Trails:  map[string]Trail{"": {Recorded: map[string]bool{"2": true}, Crashes: c.crashes}},
+		}, c.want)
+	}
 }

@@ -97,7 +97,7 @@ type Answer struct {
 type Trail struct {
 	Recorded map[string]bool // request ids
 	Counted  int             // calls of strangers that share a record
-	Crashed  time.Duration   // when the node last ended without notice: counts from before may be lost
+	Crashes  []time.Duration // by when the node had ended without notice, in order: its last counts may be lost
 	Unsynced time.Duration   // when power last failed under 'durability: write': records from before may be lost
 }
 

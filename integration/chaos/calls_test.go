@@ -1,0 +1,37 @@
+package chaos
+
+import (
+	"context"
+	"testing"
+)
+
+// answering is a world whose AWS door always says the same.
+type answering struct {
+	World
+	answer AWSAnswer
+}
+
+func (w answering) CallAWS(context.Context, AWSCall) (AWSAnswer, error) { return w.answer, nil }
+
+func TestWhatAnAnswerOfTheAWSDoorObligesTo(t *testing.T) {
+	type duties struct{ trail, mayBeCounted, internal bool }
+	for _, c := range []struct {
+		answer AWSAnswer
+		want   duties
+	}{
+		{AWSAnswer{}, duties{trail: true}},
+		{AWSAnswer{Error: "AccessDeniedException"}, duties{trail: true}},
+		{AWSAnswer{Error: "InvalidSignatureException"}, duties{trail: true, mayBeCounted: true}},
+		{AWSAnswer{Error: "DependencyTimeoutException", Message: "The node is sealed."}, duties{trail: true, mayBeCounted: true}},
+		{AWSAnswer{Error: "DependencyTimeoutException", Message: "The node cannot write its audit records."}, duties{}},
+		{AWSAnswer{Error: "KMSInternalException"}, duties{trail: true, mayBeCounted: true, internal: true}},
+	} {
+		r := &run{world: answering{answer: c.answer}, counts: map[string]int{}}
+		_, _ = r.callAWS(t.Context(), &node{}, &identity{}, "Encrypt", AWSMessage{}) // the history tells
+		noted := r.history.Answers
+		got := duties{len(noted) == 1, len(noted) == 1 && noted[0].Stranger, r.history.Internal != ""}
+		if got != c.want {
+			t.Errorf("%s %q: %+v, want %+v", c.answer.Error, c.answer.Message, got, c.want)
+		}
+	}
+}
