@@ -79,7 +79,7 @@ func end(how Ending) action {
 
 func disk(d Disk) action {
 	return func(_ *run, n *node, _ int) error {
-		if (d == DiskFull || d == DiskFailing) && n.ending == Stop {
+		if (d == DiskFull || d == DiskFailing || d == DiskHangs) && n.ending == Stop {
 			n.ending = Kill // it may end before it can write again, or by the repair
 		}
 		return n.Disk(d)

@@ -86,7 +86,7 @@ func (h *History) unrecorded() string {
 const counting = 2 * time.Second
 
 // justBeforeACrash reports whether the node may have ended before it wrote the count of an answer. A trail is written in order, so a much
-// later record of the same run shows that it did not.
+// later record from before the crash shows that it did not.
 func (h *History) justBeforeACrash(a Answer) bool {
 	t := h.Trails[a.Node]
 	next, _ := slices.BinarySearch(t.Crashes, a.Begin)
