@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -128,12 +128,7 @@ func freeBase(t *testing.T, slot int) int {
 	for base := first + os.Getpid()%20*40; base < first+2600; base += 10 {
 		free := true
 		for _, port := range []int{base, base + 1, base + 2, base + 100, base + 101, base + 102} {
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-			if err != nil {
-				free = false
-				break
-			}
-			l.Close()
+			free = free && freeport.Check(fmt.Sprintf("127.0.0.1:%d", port)) == nil
 		}
 		if free {
 			return base

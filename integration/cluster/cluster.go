@@ -237,6 +237,11 @@ func (n *Node) TryStart() error {
 	if n.cancel != nil {
 		return fmt.Errorf("%s is running", n.Name)
 	}
+	for _, addr := range []string{n.Config.PeerListen, n.Config.APIListen, n.Config.VaultListen, n.Config.MetricsListen} {
+		if err := freeport.Await(addr); err != nil {
+			return err
+		}
+	}
 	log, err := os.OpenFile(n.file("server.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 )
 
 // Ports are handed out of a range below the one the kernel takes the ports of outgoing connections from
@@ -42,16 +43,35 @@ func Addr(tb testing.TB) string {
 			refused = err
 			continue
 		}
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			refused = err
+		if refused = Check(addr); refused != nil {
 			hold.Close()
 			continue
 		}
-		l.Close()
 		ports.held = append(ports.held, hold)
 		return addr
 	}
 	tb.Fatalf("no port is free: %v", refused)
 	return ""
+}
+
+// Check returns an error if something listens on addr. It does not listen itself, which would take the address for a while: see Await.
+func Check(addr string) error {
+	c, err := net.DialTimeout("tcp", addr, time.Second)
+	if err != nil {
+		return nil
+	}
+	c.Close()
+	return fmt.Errorf("something listens on %s", addr)
+}
+
+// Await waits until the address of a listener that this process has closed is free. That may be later: a child that another
+// test is starting has a copy of every socket until its program is loaded. Nothing listens on the empty address.
+func Await(addr string) error {
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(10 * time.Second); ; <-tick.C {
+		if err := Check(addr); err == nil || time.Now().After(deadline) {
+			return err
+		}
+	}
 }

@@ -1,6 +1,11 @@
 package freeport
 
-import "testing"
+import (
+	"net"
+	"os/exec"
+	"sync"
+	"testing"
+)
 
 // A process that begins near the end of the range goes on at its beginning.
 func TestAddrGoesRound(t *testing.T) {
@@ -12,5 +17,34 @@ func TestAddrGoesRound(t *testing.T) {
 			t.Errorf("%s is given twice", addr)
 		}
 		seen[addr] = true
+	}
+}
+
+func TestAddressIsFreeWhileChildrenStart(t *testing.T) {
+	program, err := exec.LookPath("true")
+	if err != nil {
+		t.Skip(err)
+	}
+	var starting sync.WaitGroup
+	t.Cleanup(starting.Wait)
+	for range 4 {
+		starting.Go(func() {
+			for t.Context().Err() == nil {
+				exec.Command(program).Run()
+			}
+		})
+	}
+	for range 200 {
+		addr := Addr(t)
+		for range 5 {
+			l, err := net.Listen("tcp", addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			l.Close()
+			if err := Await(addr); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 }

@@ -44,10 +44,15 @@ type world struct {
 // thisMachine is a world of loopback and of the system's clock.
 func thisMachine(t testing.TB) world {
 	return world{
-		dir:    t.TempDir(),
-		addr:   func(string) string { return freeport.Addr(t) },
-		boot:   systemClock{}.Boot,
-		listen: func(string) net.Listener { return nil }, // the transport does
+		dir:  t.TempDir(),
+		addr: func(string) string { return freeport.Addr(t) },
+		boot: systemClock{}.Boot,
+		listen: func(addr string) net.Listener {
+			if err := freeport.Await(addr); err != nil {
+				t.Error(err)
+			}
+			return nil // the transport listens
+		},
 		dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			var d net.Dialer
 			return d.DialContext(ctx, "tcp", addr)

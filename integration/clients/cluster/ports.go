@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"time"
 )
 
 // Ports come out of a range below the one the kernel takes the ports of outgoing connections from (32768 and up on
@@ -55,11 +56,11 @@ func reserve(numbers ...int) (held []net.PacketConn, ok bool) {
 			return held, false
 		}
 		held = append(held, hold)
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
+		// Not by listening: a child that another test is starting would keep a copy of the socket for a while.
+		if c, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
+			c.Close()
 			return held, false
 		}
-		l.Close()
 	}
 	return held, true
 }
