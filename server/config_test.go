@@ -71,6 +71,7 @@ func TestConfigNamesEveryProblem(t *testing.T) {
 		{"dev off loopback", strings.Replace(goodConfig, "127.0.0.1:8200", "0.0.0.0:8200", 1) + "dev: true\n", []string{"loopback"}},
 		{"audit inside the data directory", strings.Replace(goodConfig, "/var/log/lockstep/", "/var/lib/lockstep/", 1), []string{"ciphertext only"}},
 		{"not among its peers", strings.Replace(goodConfig, "name: node-0\n", "name: node-9\n", 1), []string{"node-9"}},
+		{"too many peers", goodConfig + strings.Repeat("  - node-3=127.0.0.1:8303\n", 248), []string{"at most 250 nodes, not 251"}},
 		{"more audit sinks required than there are", strings.Replace(goodConfig, "audit.jsonl}", "audit.jsonl, require: 2}", 1), []string{"audit.require"}},
 		{"audit files that are too small or too short", strings.Replace(goodConfig, "audit.jsonl}", "audit.jsonl, max_size: 1000, max_age: 1s, retain: 1m, retain_size: 1048577}", 1),
 			[]string{"audit.max_size", "audit.max_age", "audit.retain:"}},

@@ -145,6 +145,9 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 	if err := roster.Admit(v, old, next.NodeID, next.KeyHash); err != nil {
 		return roster.Node{}, err
 	}
+	if err := r.roomFor(next.Name); err != nil {
+		return roster.Node{}, err
+	}
 	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
 		if old.NodeID == "" || old.Removed {
 			return roster.Node{}, rpc.Errorf(rpc.KindRefused, "replicas need level %d; 'lockstep operator level' says what holds it back", level.Replicas.Level)
@@ -159,6 +162,18 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 	}
 	next.Retired, next.Demoted = old.Retired, old.Demoted
 	return next, nil
+}
+
+// MaxMembers bounds a cluster: gossip knows 256 nodes, and the transaction that takes a level guards at most 254 members.
+const MaxMembers = 250
+
+// roomFor refuses a name that would be one member too many.
+func (r *Replica) roomFor(name string) error {
+	servers := r.raft.Servers()
+	if len(servers) < MaxMembers || slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.Address) == name }) {
+		return nil
+	}
+	return rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out a replica that is gone", MaxMembers, name)
 }
 
 // member returns the record of a name, or what Raft's configuration says of a voter of the first
@@ -214,6 +229,9 @@ func (r *Replica) enlist(ctx context.Context, g *leadership, n roster.Node) erro
 		if string(s.ID) == n.NodeID {
 			return nil
 		}
+	}
+	if err := r.roomFor(n.Name); err != nil { // others may have joined since it was admitted; from base on Raft sees to that
+		return err
 	}
 	err = await(ctx, r.raft.AddNonvoter(raft.ServerID(n.NodeID), raft.ServerAddress(n.Name), base, r.timing.Propose))
 	return raftError(err)

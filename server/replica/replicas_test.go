@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/replica/roster"
 	"github.com/lockstep-kms/lockstep/server/replica/rpc"
 )
 
@@ -67,4 +70,44 @@ func TestReplicasWaitForTheirLevel(t *testing.T) {
 	})
 	c.ripe(late)
 	c.until("neither votes", func() bool { return len(c.leader().r.raft.Voters()) == 2 })
+}
+
+// A full cluster refuses one more, also when several ask for the last place at once, and takes it when there is room.
+func TestClusterHasALimit(t *testing.T) {
+	c := newCluster(t, names(1)...)
+	c.start()
+	r := c.leader().r
+	absent := func(i int) roster.Node {
+		name := fmt.Sprintf("absent%d", i)
+		if _, err := r.Allow(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+		return roster.Node{Schema: 1, Name: name, NodeID: fmt.Sprintf("%032x", i), FeatureLevel: r.id.cfg.Level}
+	}
+	for i := 1; i < MaxMembers-1; i++ {
+		if err := r.join(t.Context(), absent(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	last, second, late := absent(MaxMembers), absent(MaxMembers+1), absent(MaxMembers+2)
+	if err := r.join(t.Context(), last); err != nil {
+		t.Fatal(err)
+	}
+	wantKind(t, r.enlist(t.Context(), r.leadership.Load(), second), rpc.KindRefused) // it was admitted while there was a place
+	wantKind(t, r.join(t.Context(), late), rpc.KindRefused)
+	if n, _, _ := roster.Find(r.fsm.View(), late.Name); n.NodeID != "" || !n.Allowed {
+		t.Errorf("the record of the one that was refused: %+v", n)
+	}
+	if err := r.join(t.Context(), last); err != nil {
+		t.Errorf("a member comes back: %v", err)
+	}
+	if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), fsm.FirstLevel+1)); err != nil {
+		t.Errorf("a full cluster cannot take a level: %v", err)
+	}
+	if _, err := r.Remove(t.Context(), last.Name); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.join(t.Context(), late); err != nil {
+		t.Errorf("after a removal: %v", err)
+	}
 }
