@@ -70,15 +70,14 @@ func (r *Request) change(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	r.Guarding = true
-	patience, cancel := context.WithTimeout(ctx, contendedFor)
-	defer cancel()
+	until := time.Now().Add(contendedFor)
 	var leave func() // leaves the lane; nil if it is in none
 	defer func() {
 		if leave != nil {
 			leave()
 		}
 	}()
-	for met := false; patience.Err() == nil; {
+	for met := false; ctx.Err() == nil && time.Now().Before(until); {
 		var txn fsm.Txn
 		answer, err := r.decide(ctx, func(r *Request) (any, error) { return r.plan(&txn) })
 		if err != nil {
@@ -86,7 +85,10 @@ func (r *Request) change(ctx context.Context) (any, error) {
 		}
 		if leave == nil && len(txn.Writes) > 0 {
 			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); met || r.lanes.Busy(ref) {
-				if leave, err = r.lanes.Enter(patience, r.Principal.Account, ref); err != nil {
+				patience, cancel := context.WithDeadline(ctx, until)
+				leave, err = r.lanes.Enter(patience, r.Principal.Account, ref)
+				cancel()
+				if err != nil {
 					return nil, err
 				}
 				r.look() // others came first meanwhile

@@ -32,8 +32,9 @@ func (r *Replica) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outc
 	if err := r.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
 	}
-	if first, met := r.fsm.View().Txn(t.ID, t.Request); met && outcome.Refs == nil {
-		outcome.Refs = first.Refs // the leader does not send what this node knows by now
+	if outcome.Status == fsm.Repeated && outcome.Refs == nil { // the leader does not send what this node knows by now
+		first, _ := r.fsm.View().Txn(t.ID, t.Request)
+		outcome.Refs = first.Refs
 	}
 	return outcome, nil
 }

@@ -20,10 +20,9 @@ type Result struct {
 	Msg    string     `cbor:"5,keyasint,omitempty"`
 }
 
-// How long a batch grows at most: while others are under way, and while none is.
 const (
-	gatherBehind = 40 * time.Millisecond
-	gatherAlone  = 3 * time.Millisecond
+	gatherAtMost = 40 * time.Millisecond // a batch grows for so long
+	gatherAlone  = 3 * time.Millisecond  // and waits so long for its next transaction, while no other batch is under way
 )
 
 // gathers returns for how much longer the next batch should grow before it leaves. Every batch costs every node a write to its disk, whatever
@@ -31,17 +30,27 @@ const (
 func (pr *Proposer) gathers() time.Duration {
 	waiting, _ := pr.queue.depth()
 	underway := int(pr.underway.Load())
-	limit := gatherBehind
-	if underway == 0 {
-		limit = gatherAlone
-	}
 	if pr.callers = max(pr.callers, waiting+underway); waiting == 0 || pr.callers <= fewCallers || 2*waiting >= pr.callers {
 		return 0
 	}
-	if pr.gathering.IsZero() {
-		pr.gathering = time.Now()
+	now, g := time.Now(), &pr.gathering
+	if g.size == 0 {
+		g.began = now
 	}
-	return limit - time.Since(pr.gathering)
+	if waiting > g.size {
+		g.size, g.grew = waiting, now
+	}
+	left := gatherAtMost - now.Sub(g.began)
+	if underway == 0 {
+		return min(left, gatherAlone-now.Sub(g.grew))
+	}
+	return left
+}
+
+// gathering is a batch that grows.
+type gathering struct {
+	size        int
+	began, grew time.Time
 }
 
 // forward sends a batch to the leader and settles it.

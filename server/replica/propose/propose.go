@@ -60,7 +60,7 @@ type Proposer struct {
 	forwards chan struct{} // a token for each batch on its way to the leader
 
 	underway  atomic.Int64  // transactions in those batches
-	gathering time.Time     // since when the next one grows, or zero; the dispatcher's own
+	gathering gathering     // the next one; the dispatcher's own
 	patience  time.Duration // until the next look at what could not be sent; the dispatcher's own
 	callers   int           // the most transactions at a time of late, which fades with each batch; the dispatcher's own
 }
@@ -209,7 +209,7 @@ func (pr *Proposer) send() bool {
 		return false
 	}
 	pr.underway.Add(int64(len(batch)))
-	pr.gathering, pr.callers = time.Time{}, pr.callers*7/8
+	pr.gathering, pr.callers = gathering{}, pr.callers*7/8
 	go func() {
 		pr.forward(leader, batch)
 		pr.underway.Add(-int64(len(batch)))

@@ -213,7 +213,7 @@ func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 		come(15)
 		come(1, 16) // half of the callers
 		come(1)
-		<-time.After(gatherBehind - 1)
+		<-time.After(gatherAtMost - 1)
 		come(0)
 		<-time.After(1)
 		come(0, 1) // the leader is slow and nobody else comes
@@ -222,9 +222,13 @@ func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 		}
 		come(0)
 		come(1) // the others were just answered, and may come again
+		for range 3 { // one after the other, on a busy machine
+			<-time.After(gatherAlone - 1)
+			come(1)
+		}
 		<-time.After(gatherAlone)
-		come(0, 1)
-		for range 12 { // they do not
+		come(0, 4)
+		for range 12 { // the rest do not
 			answer <- struct{}{}
 			if err := pr.queue.push(false, newPending(nil, nil)); err != nil {
 				t.Fatal(err)
