@@ -86,7 +86,9 @@ func decryptBatch(r *gate.Request, q *kms.DecryptBatchRequest) (any, error) {
 type batch struct {
 	r       *gate.Request
 	decided map[pairID]*pairing
-	all     []*pairing // in the order of their first items
+	allowed map[[16]byte]*pairing // by key: decisions that never asked for the context, and so hold for every one
+	all     []*pairing            // in the order of their first items
+	context []byte                // canonical, of the item at hand
 }
 
 type pairID struct {
@@ -110,7 +112,7 @@ type pairing struct {
 
 // serveBatch serves each item, and leaves the call's audit records with the request.
 func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (*pairing, error)) (any, error) {
-	b := &batch{r: r, decided: map[pairID]*pairing{}}
+	b := &batch{r: r, decided: make(map[pairID]*pairing, len(items)), allowed: map[[16]byte]*pairing{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
 	defer func() { r.Parts, r.UsedKeys = b.parts(), 0 }() // also of a call that fails halfway
 	for i := range items {
@@ -150,8 +152,8 @@ func (b *batch) underKey(context map[string]string, malformed error) *pairing {
 
 // pair returns the decision on a key and a context, which decide makes the first time. A malformed item gets none.
 func (b *batch) pair(key [16]byte, context map[string]string, malformed error, decide func() (*catalog.Key, error)) *pairing {
-	canonical, err := material.CanonicalContext(context)
-	if err != nil {
+	canonical, err := material.AppendContext(b.context[:0], context)
+	if b.context = canonical; err != nil {
 		context = nil // too long for a record
 	}
 	malformed = cmp.Or(malformed, err)
@@ -167,8 +169,16 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The policies take too much work for so many keys and contexts in one batch: send this item in another.")))
 		return p
 	}
+	if first := b.allowed[key]; first != nil {
+		p.key, p.resource = first.key, first.resource
+		return p
+	}
+	b.r.SawContext = false
 	p.key, p.refusal = decide()
 	p.resource = b.r.TakeResource()
+	if p.refusal == nil && !b.r.SawContext {
+		b.allowed[key] = p
+	}
 	return p
 }
 

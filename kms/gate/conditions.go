@@ -25,7 +25,7 @@ type Facts struct {
 	Region            string              // of the action
 	Key               *catalog.Key        // nil: the action is not about a key
 	Alias             string              // by which the request named the key
-	EncryptionContext map[string]string   // of this part of the request
+	EncryptionContext map[string]string   // of this part of the request; read it with context
 	Tags              map[string]string   // of a resource that is not a key
 	Known             Known               // further condition keys of this decision
 	Simulated         bool                // the decision is about another request than the call
@@ -38,6 +38,12 @@ type Facts struct {
 	kept []keptValues // values that are expensive to find: policies may ask for them thousands of times
 
 	pairNames, requestTagNames, resourceTagNames auth.Names
+}
+
+// context returns the encryption context, and notes that the decision depends on it.
+func (f *Facts) context() map[string]string {
+	f.Request.SawContext = true
+	return f.EncryptionContext
 }
 
 // Known are values of condition keys by their names in lower case, as policies ask for them.
@@ -162,9 +168,9 @@ func (f *Facts) ofKey(name, sub string) (v policy.Values, ok, known bool) {
 		v, ok = Many(f.aliases())
 		f.Keep(name, v, ok)
 	case "kms:encryptioncontext":
-		v, ok = named(&f.pairNames, f.EncryptionContext, sub)
+		v, ok = named(&f.pairNames, f.context(), sub)
 	case "kms:encryptioncontextkeys":
-		v, ok = Many(slices.Sorted(maps.Keys(f.EncryptionContext)))
+		v, ok = Many(slices.Sorted(maps.Keys(f.context())))
 		f.Keep(name, v, ok)
 	default:
 		known = false

@@ -78,7 +78,7 @@ func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bo
 	if g.Constraints == nil || !slices.Contains(Contextual, operation) {
 		return true
 	}
-	return Satisfies(g.Constraints, r.Facts.EncryptionContext)
+	return Satisfies(g.Constraints, r.Facts.context())
 }
 
 // Contextual are the operations that have an encryption context.

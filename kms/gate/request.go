@@ -67,6 +67,8 @@ type Decision struct {
 	Effect    policy.Effect // of the latest decision
 	room      [2]keptValues // memory for Facts.kept, as long as they fit
 
+	SawContext bool // a policy or a grant has asked for the encryption context
+
 	Guarding bool             // keep the records that authorize the request: its transaction guards them
 	reads    []auth.Decision  // of a change: the decisions that authorized it
 	granted  []fsm.Guard      // of a change: the grants and accounts that authorized it
@@ -442,8 +444,9 @@ func (r *Request) awaitAll(ctx context.Context) ([]string, error) {
 }
 
 // WipeAnswer overwrites the secrets of an answer that is not sent.
-func WipeAnswer(answer any) {
-	v := reflect.Indirect(reflect.ValueOf(answer))
+func WipeAnswer(answer any) { wipeFields(reflect.Indirect(reflect.ValueOf(answer))) }
+
+func wipeFields(v reflect.Value) {
 	if v.Kind() != reflect.Struct {
 		return
 	}
@@ -452,7 +455,7 @@ func WipeAnswer(answer any) {
 			secret.Wipe(f.Bytes())
 		} else if f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct && f.CanInterface() {
 			for j := range f.Len() {
-				WipeAnswer(f.Index(j).Interface())
+				wipeFields(f.Index(j))
 			}
 		}
 	}

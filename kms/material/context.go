@@ -3,6 +3,7 @@ package material
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -11,7 +12,7 @@ import (
 // MaxContext is the most bytes that the canonical form of an encryption context may have.
 const MaxContext = 8192
 
-// CanonicalContext returns the one byte form of an encryption context, which ciphertexts
+// AppendContext appends the one byte form of an encryption context, which ciphertexts
 // authenticate:
 //
 //	0         2
@@ -23,43 +24,35 @@ const MaxContext = 8192
 // Integers are big-endian and pairs ascend by the bytes of their keys. A nil and an empty context
 // are the same two zero bytes. What is longer than MaxContext or not UTF-8 is refused with
 // CodeValidation.
-func CanonicalContext(context map[string]string) ([]byte, error) {
-	size, err := contextSize(context)
+func AppendContext(dst []byte, context map[string]string) ([]byte, error) {
+	var few [8]contextPair // sorts usual contexts without an allocation
+	pairs, size, err := contextPairs(few[:0], context)
 	if err != nil {
 		return nil, err
 	}
-	return appendContext(make([]byte, 0, size), context), nil
+	slices.SortFunc(pairs, func(a, b contextPair) int { return strings.Compare(a.key, b.key) })
+	dst = binary.BigEndian.AppendUint16(slices.Grow(dst, size), uint16(len(pairs)))
+	for _, p := range pairs {
+		dst = appendString(appendString(dst, p.key), p.value)
+	}
+	return dst, nil
 }
 
-// contextSize returns the length of the canonical form after checking its limits.
-func contextSize(context map[string]string) (int, error) {
-	size := 2
+type contextPair struct{ key, value string }
+
+// contextPairs appends the pairs of a context that is within the limits, and returns the length of its canonical form.
+func contextPairs(pairs []contextPair, context map[string]string) (_ []contextPair, size int, err error) {
+	size = 2
 	for key, value := range context {
-		size += 4 + len(key) + len(value)
-		if size > MaxContext {
-			return 0, kms.Errorf(kms.CodeValidation, "The encryption context is too long: its keys and values, with 4 bytes for each pair, may have %d bytes.", MaxContext-2)
+		if size += 4 + len(key) + len(value); size > MaxContext {
+			return nil, 0, kms.Errorf(kms.CodeValidation, "The encryption context is too long: its keys and values, with 4 bytes for each pair, may have %d bytes.", MaxContext-2)
 		}
 		if !utf8.ValidString(key) || !utf8.ValidString(value) {
-			return 0, kms.Errorf(kms.CodeValidation, "The encryption context is not valid UTF-8.")
+			return nil, 0, kms.Errorf(kms.CodeValidation, "The encryption context is not valid UTF-8.")
 		}
+		pairs = append(pairs, contextPair{key, value})
 	}
-	return size, nil
-}
-
-// appendContext appends the canonical form of a context that contextSize accepted.
-func appendContext(dst []byte, context map[string]string) []byte {
-	var few [8]string // sorts usual contexts without an allocation
-	keys := few[:0]
-	for key := range context {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	dst = binary.BigEndian.AppendUint16(dst, uint16(len(keys)))
-	for _, key := range keys {
-		dst = appendString(dst, key)
-		dst = appendString(dst, context[key])
-	}
-	return dst
+	return pairs, size, nil
 }
 
 func appendString(dst []byte, s string) []byte {
@@ -67,8 +60,9 @@ func appendString(dst []byte, s string) []byte {
 	return append(dst, s...)
 }
 
-// CheckContext returns the error that CanonicalContext would.
+// CheckContext returns the error that AppendContext would.
 func CheckContext(context map[string]string) error {
-	_, err := contextSize(context)
+	var few [8]contextPair
+	_, _, err := contextPairs(few[:0], context)
 	return err
 }

@@ -28,12 +28,12 @@ func TestCanonicalContext(t *testing.T) {
 		{name: "one byte too long", context: map[string]string{"k": strings.Repeat("v", MaxContext-6)}, bad: true},
 	}
 	for _, tt := range tests {
-		got, err := CanonicalContext(tt.context)
+		got, err := AppendContext(nil, tt.context)
 		if tt.bad != (kms.CodeOf(err) == kms.CodeValidation) || hex.EncodeToString(got) != tt.want {
 			t.Errorf("%s: %x, error %v", tt.name, got, err)
 		}
 	}
-	if got, err := CanonicalContext(map[string]string{"k": strings.Repeat("v", MaxContext-7)}); err != nil || len(got) != MaxContext {
+	if got, err := AppendContext(nil, map[string]string{"k": strings.Repeat("v", MaxContext-7)}); err != nil || len(got) != MaxContext {
 		t.Errorf("longest: %d bytes, error %v", len(got), err)
 	}
 }
@@ -59,11 +59,11 @@ func TestCanonicalContextIsInjective(t *testing.T) {
 	few := rapid.MapOfN(rapid.StringMatching(`[ab\x00]{0,3}`), rapid.StringMatching(`[ab\x00]{0,3}`), 0, 3)
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := few.Draw(t, "a"), few.Draw(t, "b")
-		x, err := CanonicalContext(a)
+		x, err := AppendContext(nil, a)
 		if err != nil {
 			t.Fatal(err)
 		}
-		y, err := CanonicalContext(b)
+		y, err := AppendContext(nil, b)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -62,7 +62,7 @@ func errInvalid() error {
 
 // Encrypt appends to dst the ciphertext of plaintext, Overhead bytes longer than it, under the key
 // version that keyID and version name. The errors are CodeValidation for a context that
-// CanonicalContext refuses, CodeInvalidKeyUsage for another spec and CodeSealed after Wipe; dst's content is never changed. plaintext and
+// AppendContext refuses, CodeInvalidKeyUsage for another spec and CodeSealed after Wipe; dst's content is never changed. plaintext and
 // dst must not overlap.
 func (k *Key) Encrypt(dst []byte, keyID [16]byte, version uint32, context map[string]string, plaintext []byte) ([]byte, error) {
 	if k.spec != kms.SymmetricDefault {
@@ -113,9 +113,6 @@ func (k *Key) Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte
 // The key id and key version in it are also the derivation info, so material that two key versions
 // shared by mistake would still give them different keys.
 func bind(h Header, context map[string]string) ([]byte, error) {
-	size, err := contextSize(context)
-	if err != nil {
-		return nil, err
-	}
-	return appendContext(h.appendTo(make([]byte, 0, HeaderSize+size)), context), nil
+	const usual = 128 // bytes of header and context
+	return AppendContext(h.appendTo(make([]byte, 0, usual)), context)
 }

@@ -81,6 +81,39 @@ func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
 	}
 }
 
+// A decision stands for other contexts only if nothing in it asked for the context, by whatever way.
+func TestBatchLendsNoDecisionThatSawTheContext(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	good, bad := map[string]string{"tenant": "000"}, map[string]string{"tenant": "111", "more": "m"}
+	const use = `"Action":["kms:Encrypt","kms:Decrypt","kms:GenerateDataKey"],"Resource":"*"`
+	denied := func(condition string) string {
+		return `{"Effect":"Allow",` + use + `},{"Effect":"Deny",` + use + `,"Condition":` + condition + `}`
+	}
+	for name, statements := range map[string]string{
+		"value":    denied(`{"StringEquals":{"kms:EncryptionContext:tenant":"111"}}`),
+		"absence":  denied(`{"Null":{"kms:EncryptionContext:more":"false"}}`),
+		"names":    denied(`{"ForAnyValue:StringEquals":{"kms:EncryptionContextKeys":"more"}}`),
+		"variable": denied(`{"StringLike":{"aws:username":"*-${kms:EncryptionContext:tenant}"}}`),
+		"grant":    `{"Effect":"Allow","Action":"kms:ListKeys","Resource":"*"}`,
+	} {
+		user := w.hire(t, name+"-111", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[`+statements+`]}`))
+		if name == "grant" {
+			w.must(t, w.alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: iamARN(aliceID, "user/grant-111"),
+				Operations: []kms.GrantOperation{"Encrypt", "Decrypt", "GenerateDataKey"}, Constraints: &kms.GrantConstraints{EncryptionContextSubset: good}})
+		}
+		t.Run(name, func(t *testing.T) {
+			batchOn(t, w.Node, user, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
+				{Plaintext: []byte("p"), EncryptionContext: good}, {Plaintext: []byte("p"), EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+			batchOn(t, w.Node, user, kms.OpGenerateDataKey, &kms.GenerateDataKeyBatchRequest{KeyID: key, Items: []kms.DataKeyItem{
+				{KeySpec: "AES_256", EncryptionContext: good}, {KeySpec: "AES_256", EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+			batchOn(t, w.Node, user, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{
+				{CiphertextBlob: w.encrypt(t, w.alice, key, "p", good), EncryptionContext: good},
+				{CiphertextBlob: w.encrypt(t, w.alice, key, "p", bad), EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+		})
+	}
+}
+
 func TestBatchHasARecordForEachKey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	keys, foreign := []string{w.CreateKey(w.alice), w.CreateKey(w.alice), w.CreateKey(w.alice)}, w.CreateKey(w.bob)
