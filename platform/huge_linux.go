@@ -11,7 +11,7 @@ import (
 const hugePiece = 8 << 20
 
 // HugeHeap asks for transparent huge pages for the next size bytes that the heap grows by. It does nothing unless the kernel gives them
-// only to those who ask, and nothing where the address space is limited. Only pages that are used take memory.
+// only to those who ask. Where memory or address space are short it asks for a half, a quarter, or nothing. Only pages that are used take memory.
 //
 // Go has no such call. But its runtime never unmaps heap and prefers what it has mapped to more, so advice on allocations outlasts
 // them. They are many small ones: the runtime clears, and so touches, all of one that begins in memory which was used before.
@@ -19,11 +19,17 @@ func HugeHeap(size int) {
 	if !hugeOnRequest() {
 		return
 	}
-	probe, err := Map(2 * size) // an allocation that fails would end the process
-	if err != nil {
-		return
+	size = int(min(int64(size), debug.SetMemoryLimit(-1))) // beyond GOMEMLIMIT, each piece would start a collection
+	for _, size := range []int{size, size / 2, size / 4} {
+		if probe, err := Map(2 * size); err == nil { // an allocation that fails would end the process
+			_ = Unmap(probe)
+			adviseHeap(size)
+			return
+		}
 	}
-	_ = Unmap(probe)
+}
+
+func adviseHeap(size int) {
 	pieces := make([][]byte, size/hugePiece)
 	for i := range pieces {
 		pieces[i] = make([]byte, hugePiece)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // advised reports whether the mapping that has an address asks for huge pages: proc_pid_smaps(5).
@@ -37,7 +39,7 @@ func TestHugeHeap(t *testing.T) {
 		tryHugeHeap(t, name)
 		return
 	}
-	for name, debug := range map[string]string{"usual": "", "turned off": "disablethp=1", "too large": ""} {
+	for name, debug := range map[string]string{"usual": "", "turned off": "disablethp=1", "too large": "", "little room": ""} {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestHugeHeap$")
 		cmd.Env = append(os.Environ(), "HUGE_HEAP_CASE="+name, "GODEBUG="+debug)
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -51,18 +53,31 @@ func tryHugeHeap(t *testing.T, name string) {
 	if name == "too large" {
 		size = math.MaxInt / 4
 	}
+	if name == "little room" { // for a quarter
+		size = 1 << 30
+		room := uint64(statusKiB(t, "VmSize:")+768<<10) << 10
+		if err := unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: room, Max: room}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	runtime.GC()
 	runtime.KeepAlive(make([]byte, 16<<20)) // the heap ends with memory that was used before
 	runtime.GC()
 	HugeHeap(size)
-	status, _ := os.ReadFile("/proc/self/status")
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	var peak int
-	if _, err := fmt.Sscan(rest, &peak); err != nil || peak > 128<<10 {
-		t.Errorf("%d KiB were resident, %v", peak, err)
+	if peak := statusKiB(t, "VmHWM:"); peak > 128<<10 {
+		t.Errorf("%d KiB were resident", peak)
 	}
 	later := make([]byte, 32<<20)
-	if got, want := advised(uintptr(unsafe.Pointer(&later[len(later)-1]))), name == "usual" && hugeOnRequest(); got != want {
+	if got, want := advised(uintptr(unsafe.Pointer(&later[len(later)-1]))), (name == "usual" || name == "little room") && hugeOnRequest(); got != want {
 		t.Errorf("huge pages: %v, want %v", got, want)
 	}
+}
+
+func statusKiB(t *testing.T, field string) (n int) {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, rest, _ := strings.Cut(string(status), field)
+	if _, err := fmt.Sscan(rest, &n); err != nil {
+		t.Fatal(field, err)
+	}
+	return n
 }

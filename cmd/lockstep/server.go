@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/signal"
 	"runtime"
@@ -23,8 +24,9 @@ import (
 // all CPU time.
 const ballastSize = 32 << 20
 
-// hugeHeap is how much of the heap is to lie in huge pages. With small ones, page faults take a twelfth of the time of a creation.
-const hugeHeap = 1 << 30
+// hugeHeap is how much of the heap is to lie in huge pages. With small ones, page faults take a twelfth of the time of a creation, and a
+// fifth of a start. It is enough for a million keys and their garbage.
+const hugeHeap = min(4<<30, math.MaxInt/4)
 
 func newServerCommand() *cobra.Command {
 	var path string
