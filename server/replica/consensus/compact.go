@@ -51,6 +51,32 @@ func (b *backlog) covered(applied int64, by *raft.SnapshotMeta) {
 	b.lost.Store(false)
 }
 
+// sizesKept is more than Raft keeps of entries by default.
+const sizesKept = 1 << 18
+
+// sizes are those of the entries that were applied last, so that the log need not be read to weigh it. Only the goroutine that applies adds
+// to them; a copy stays as it is.
+type sizes struct {
+	first uint64 // index
+	bytes []uint32
+}
+
+func (s *sizes) add(l *raft.Log) {
+	if l.Index != s.first+uint64(len(s.bytes)) { // a new leader's first entry, or a snapshot, lies between
+		*s = sizes{first: l.Index}
+	}
+	if s.bytes = append(s.bytes, uint32(len(l.Data))); len(s.bytes) > sizesKept {
+		s.first, s.bytes = s.first+1, s.bytes[1:]
+	}
+}
+
+func (s sizes) of(index uint64) (bytes int, known bool) {
+	if index < s.first || index-s.first >= uint64(len(s.bytes)) {
+		return 0, false
+	}
+	return int(s.bytes[index-s.first]), true
+}
+
 // snapshotWhenDue takes the snapshots that are due by bytes, until the node closes.
 func (n *Node) snapshotWhenDue() {
 	for {
@@ -70,6 +96,7 @@ type ownSnapshot struct {
 	raft.FSMSnapshot
 	n       *Node
 	applied int64 // of the backlog when it was begun
+	sizes   sizes
 	durable bool
 }
 
@@ -93,7 +120,7 @@ func (s *ownSnapshot) Release() {
 		if _, at := s.n.ends(); at.Index < kept[0].Index && kept[0].Index <= s.n.AppliedIndex() {
 			s.n.backlog.lose()
 		}
-		err = s.n.trim(kept)
+		err = s.n.trim(kept, s.sizes)
 	}
 	if err != nil {
 		s.n.log.Warn("old log entries could not be deleted; it is tried again after the next snapshot", "error", err)
@@ -102,7 +129,7 @@ func (s *ownSnapshot) Release() {
 
 // trim deletes the entries that lie more than TrailingBytes behind the newest of the kept snapshots. Those from the oldest one on stay: a start
 // falls back to it when the newest is damaged, and a follower may just be installing it.
-func (n *Node) trim(kept []*raft.SnapshotMeta) error {
+func (n *Node) trim(kept []*raft.SnapshotMeta, applied sizes) error {
 	if n.cfg.TrailingBytes <= 0 {
 		return nil
 	}
@@ -110,6 +137,10 @@ func (n *Node) trim(kept []*raft.SnapshotMeta) error {
 	var entry raft.Log
 	for room := n.cfg.TrailingBytes; room >= 0; {
 		last--
+		if bytes, known := applied.of(last); known {
+			room -= int64(bytes)
+			continue
+		}
 		entry = raft.Log{Data: entry.Data[:0]}
 		switch err := n.store.Peek(last, &entry); {
 		case errors.Is(err, raft.ErrLogNotFound), n.ctx.Err() != nil:

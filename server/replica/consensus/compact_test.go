@@ -159,6 +159,47 @@ func TestLogIsKeptByBytes(t *testing.T) {
 	a.until("it has its state again", func() bool { return a.fsm.View().Digest() == want })
 }
 
+// Only entries from before the start are read to be weighed.
+func TestLogIsCutWithoutBeingRead(t *testing.T) {
+	t.Parallel()
+	dir, trailing := t.TempDir(), func(c *Config) { c.TrailingBytes = 40.5 * recordSize }
+	a := startAlone(t, dir, trailing)
+	a.saveAfter(50)
+	a.stop()
+	a = startAlone(t, dir, trailing)
+	for _, want := range []struct{ leastRead, mostRead int64 }{{10, 20}, {0, 0}} {
+		for id := range 30 {
+			a.put(id)
+		}
+		before := a.reads.Load()
+		newest := a.saveAfter(0)
+		read := a.reads.Load() - before
+		first, err := a.store.FirstIndex()
+		if kept := newest.Index - first; read < want.leastRead || read > want.mostRead || kept < 40 || kept > 42 || err != nil {
+			t.Errorf("%d entries were read and %d kept (%v), want %+v and 40 beside those without a command", read, kept, err, want)
+		}
+	}
+}
+
+func TestSizesAreOfTheLastEntries(t *testing.T) {
+	var s sizes
+	add := func(index uint64) { s.add(&raft.Log{Index: index, Data: make([]byte, index%7)}) }
+	for index := range uint64(sizesKept + 10) {
+		add(index + 1)
+	}
+	taken := s
+	add(sizesKept + 11)
+	add(sizesKept + 20)
+	for index, want := range map[uint64]bool{10: false, 11: true, sizesKept + 10: true, sizesKept + 11: false} {
+		if bytes, known := taken.of(index); known != want || known && bytes != int(index%7) {
+			t.Errorf("entry %d: %d bytes, %v", index, bytes, known)
+		}
+		if _, known := s.of(index); known {
+			t.Errorf("entry %d is known across a gap", index)
+		}
+	}
+}
+
 // A leader's snapshot was installed while this node wrote an earlier one of its own, which Raft then takes for the newest.
 func TestOwnSnapshotThatWasOvertaken(t *testing.T) {
 	t.Parallel()

@@ -76,6 +76,7 @@ type Node struct {
 	entries raft.LogStore // store behind a cache; its reads never park
 	wire    *raft.NetworkTransport
 	backlog backlog
+	sizes   sizes // belongs to the goroutine that applies
 
 	trouble   atomic.Pointer[error] // of the log; nil when none
 	left      atomic.Bool           // Leave was called

@@ -24,6 +24,7 @@ type alone struct {
 	t          *testing.T
 	stop       func()
 	unreadable atomic.Bool            // its disk: no entry can be read
+	reads      atomic.Int64           // of entries from it
 	separate   atomic.Pointer[string] // why it was to be quarantined
 }
 
@@ -33,7 +34,7 @@ type unreadableStore struct {
 }
 
 func (s unreadableStore) GetLog(index uint64, l *raft.Log) error {
-	if s.a.unreadable.Load() {
+	if s.a.reads.Add(1); s.a.unreadable.Load() {
 		return errors.New("input/output error")
 	}
 	return s.Store.GetLog(index, l)

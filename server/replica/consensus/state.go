@@ -42,7 +42,7 @@ func (s sealedOff) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ownSnapshot{FSMSnapshot: state, n: s.n, applied: s.n.backlog.applied.Load()}, nil
+	return &ownSnapshot{FSMSnapshot: state, n: s.n, applied: s.n.backlog.applied.Load(), sizes: s.n.sizes}, nil
 }
 
 // ApplyBatch implements raft.BatchingFSM.
@@ -51,6 +51,7 @@ func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
 	s.n.pace.commits.fire()
 	for _, l := range logs {
 		bytes += int64(len(l.Data))
+		s.n.sizes.add(l)
 		if l.Type == raft.LogConfiguration {
 			s.n.formed.Store(l.Index)
 		}
