@@ -24,7 +24,11 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/netns"
 )
 
-const changes = 200 // for each figure
+const (
+	changes = 200    // for each figure
+	clients = 32     // that make keys while a replica joins
+	keys    = 70_000 // before that: more than the log keeps, so that the replica needs a snapshot
+)
 
 func main() {
 	sizes := flag.String("nodes", "3,10,30", "sizes of the clusters")
@@ -148,23 +152,20 @@ func (s subject) spread(ctx context.Context) error {
 	return err
 }
 
-// join empties the last replica and times its return while one client makes changes.
+// join empties the last replica and times its return while clients make keys as fast as they can.
 func (s subject) join(ctx context.Context, kept string) error {
 	const contact = 6 * time.Second // the leader lets nobody replace a node that it has heard of lately
+	if _, failed := s.load(ctx, func(made int64) bool { return made < keys }); failed > 0 {
+		return fmt.Errorf("%d of %d keys were not made", failed, keys)
+	}
 	i := len(s.Nodes) - 1
 	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
 		return err
 	}
-	var made, failed int
+	var made, failed int64
 	var joined atomic.Bool
 	var loading sync.WaitGroup
-	loading.Go(func() {
-		for ; !joined.Load(); made++ {
-			if s.create("none")(ctx) != nil {
-				failed++
-			}
-		}
-	})
+	loading.Go(func() { made, failed = s.load(ctx, func(int64) bool { return !joined.Load() }) })
 	begun := time.Now()
 	err := s.Restart(ctx, i)
 	took := time.Since(begun)
@@ -174,6 +175,23 @@ func (s subject) join(ctx context.Context, kept string) error {
 	}
 	fmt.Printf("  an empty replica serves after %.1f s, beside %d changes, of which %d failed\n", took.Seconds(), made, failed)
 	return nil
+}
+
+// load has all clients make keys for as long as more says.
+func (s subject) load(ctx context.Context, more func(made int64) bool) (made, failed int64) {
+	var all, refused atomic.Int64
+	var running sync.WaitGroup
+	for range clients {
+		running.Go(func() {
+			for ; ctx.Err() == nil && more(all.Load()); all.Add(1) {
+				if s.create("none")(ctx) != nil {
+					refused.Add(1)
+				}
+			}
+		})
+	}
+	running.Wait()
+	return all.Load(), refused.Load()
 }
 
 func pause(ctx context.Context, d time.Duration) error {

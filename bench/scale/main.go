@@ -10,6 +10,7 @@
 //
 //	go run ./bench/scale
 //	go run ./bench/scale -keys 1000000 -settle 0 -restarts 3
+//	go run ./bench/scale -keys 100000 -settle 0 -changes 100000
 package main
 
 import (
@@ -29,6 +30,7 @@ type options struct {
 	keys     string
 	settle   time.Duration
 	restarts int
+	changes  int
 	basePort int
 }
 
@@ -37,6 +39,7 @@ func main() {
 	flag.StringVar(&o.keys, "keys", "10000,100000", "numbers of keys, comma-separated")
 	flag.DurationVar(&o.settle, "settle", 140*time.Second, "how long a node is left alone before its memory is read; the runtime collects garbage every 2 minutes. 0: memory is not measured")
 	flag.IntVar(&o.restarts, "restarts", 5, "restarts measured for every number of keys")
+	flag.IntVar(&o.changes, "changes", 0, "changes of a description, each alone in its log entry, that follow the keys; a restart is measured after each tenth of them")
 	flag.IntVar(&o.basePort, "base-port", 28600, "API port of the cluster's first node")
 	flag.Parse()
 	lab.Main("scale", "", func(ctx context.Context, dir string) error { return run(ctx, dir, o) })
@@ -89,10 +92,24 @@ func measureSize(ctx context.Context, o options, dir string, keys int) error {
 	}
 	row("log file", 0, n.largest("*.db"))
 	row("snapshot", 0, n.largest("snapshots/*.snap"))
-	if err := restarted.restarts(ctx, o.restarts); err != nil || o.settle == 0 {
+	if err := restarted.restarts(ctx, o.restarts); err != nil {
 		return err
 	}
-	if err := n.forget(ctx, keys, created); err != nil {
+	for made := 0; made < o.changes; {
+		portion := max(o.changes/10, 1)
+		if err := n.change(ctx, portion); err != nil {
+			return err
+		}
+		made, created = made+portion, time.Now()
+		fmt.Printf("after %d changes the log file has %.1f MiB\n", made, mib(n.largest("*.db")))
+		if err := restarted.restarts(ctx, 1); err != nil {
+			return err
+		}
+	}
+	if o.settle == 0 {
+		return nil
+	}
+	if err := n.forget(ctx, keys+o.changes, created); err != nil {
 		return err
 	}
 	if err := pause(ctx, o.settle); err != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -93,6 +94,16 @@ func (s subject) forget(ctx context.Context, keys int, created time.Time) error 
 		}
 	}
 	return nil
+}
+
+// change makes a key and changes it n times, one after the other.
+func (s subject) change(ctx context.Context, n int) error {
+	through := s.cluster.Nodes[s.at]
+	key, err := s.cluster.CreateKey(ctx, through)
+	for i := 0; i < n && err == nil; i++ {
+		err = s.cluster.Call(ctx, http.MethodPost, through.URL+"/v1/keys/"+key+"/update-key-description", fmt.Sprintf(`{"description":"%d"}`, i), new(struct{}))
+	}
+	return err
 }
 
 // restarts kills the node and starts it again, n times.
