@@ -102,6 +102,12 @@ func (r *Replica) join(ctx context.Context, applicant roster.Node) error {
 		return r.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
 	}
 	defer g.entry.Release(1)
+	if !r.placed(g)[applicant.Name] {
+		if err := g.newcomer.Acquire(ctx, 1); err != nil {
+			return r.contextError(rpc.KindNoQuorum, "other nodes are joining; try again")
+		}
+		defer g.newcomer.Release(1)
+	}
 	if err := r.id.outdated(applicant.Name, applicant.Version, applicant.FeatureLevel); err != nil { // its connection may be older than the level
 		return err
 	}
@@ -145,8 +151,8 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 	if err := roster.Admit(v, old, next.NodeID, next.KeyHash); err != nil {
 		return roster.Node{}, err
 	}
-	if err := r.roomFor(next.Name); err != nil {
-		return roster.Node{}, err
+	if placed := r.placed(g); !placed[next.Name] && len(placed) >= MaxMembers {
+		return roster.Node{}, rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out a replica that is no longer needed", MaxMembers, next.Name)
 	}
 	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
 		if old.NodeID == "" || old.Removed {
@@ -167,13 +173,18 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 // MaxMembers bounds a cluster: gossip knows 256 nodes, and the transaction that takes a level guards at most 254 members.
 const MaxMembers = 250
 
-// roomFor refuses a name that would be one member too many.
-func (r *Replica) roomFor(name string) error {
-	servers := r.raft.Servers()
-	if len(servers) < MaxMembers || slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.Address) == name }) {
-		return nil
+// placed returns the names that count towards MaxMembers. A record keeps a member's place while Raft has no incarnation of it.
+func (r *Replica) placed(g *leadership) map[string]bool {
+	names := map[string]bool{}
+	for _, s := range r.raft.Servers() {
+		names[string(s.Address)] = true
 	}
-	return rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out a replica that is gone", MaxMembers, name)
+	for name, n := range g.roster.All(r.fsm.View()) {
+		if n.NodeID != "" && !n.Removed {
+			names[name] = true
+		}
+	}
+	return names
 }
 
 // member returns the record of a name, or what Raft's configuration says of a voter of the first
@@ -229,9 +240,6 @@ func (r *Replica) enlist(ctx context.Context, g *leadership, n roster.Node) erro
 		if string(s.ID) == n.NodeID {
 			return nil
 		}
-	}
-	if err := r.roomFor(n.Name); err != nil { // others may have joined since it was admitted; from base on Raft sees to that
-		return err
 	}
 	err = await(ctx, r.raft.AddNonvoter(raft.ServerID(n.NodeID), raft.ServerAddress(n.Name), base, r.timing.Propose))
 	return raftError(err)

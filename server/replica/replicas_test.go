@@ -3,7 +3,10 @@ package replica
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/server/replica/roster"
@@ -89,15 +92,30 @@ func TestClusterHasALimit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	last, second, late := absent(MaxMembers), absent(MaxMembers+1), absent(MaxMembers+2)
-	if err := r.join(t.Context(), last); err != nil {
+	var last, late roster.Node
+	applicants := []roster.Node{absent(MaxMembers), absent(MaxMembers + 1), absent(MaxMembers + 2), absent(MaxMembers + 3)}
+	answers := make([]error, len(applicants))
+	var asking sync.WaitGroup
+	for i, n := range applicants {
+		asking.Go(func() { answers[i] = r.join(t.Context(), n) })
+	}
+	asking.Wait()
+	for i, n := range applicants {
+		if answers[i] == nil && last.Name == "" {
+			last = n
+			continue
+		}
+		late = n
+		wantKind(t, answers[i], rpc.KindRefused)
+		if n, _, _ := roster.Find(r.fsm.View(), n.Name); n.NodeID != "" || !n.Allowed {
+			t.Errorf("the record of one that was refused: %+v", n)
+		}
+	}
+	// As when it is replaced: one incarnation has left Raft's configuration, and the next has not entered.
+	if err := r.raft.RemoveServer(raft.ServerID(last.NodeID), 0, 0).Error(); err != nil {
 		t.Fatal(err)
 	}
-	wantKind(t, r.enlist(t.Context(), r.leadership.Load(), second), rpc.KindRefused) // it was admitted while there was a place
 	wantKind(t, r.join(t.Context(), late), rpc.KindRefused)
-	if n, _, _ := roster.Find(r.fsm.View(), late.Name); n.NodeID != "" || !n.Allowed {
-		t.Errorf("the record of the one that was refused: %+v", n)
-	}
 	if err := r.join(t.Context(), last); err != nil {
 		t.Errorf("a member comes back: %v", err)
 	}

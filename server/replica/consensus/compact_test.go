@@ -159,7 +159,7 @@ func TestLogIsKeptByBytes(t *testing.T) {
 	a.until("it has its state again", func() bool { return a.fsm.View().Digest() == want })
 }
 
-// Only entries from before the start are read to be weighed.
+// Only entries from before the start, or before the last election, are read to be weighed.
 func TestLogIsCutWithoutBeingRead(t *testing.T) {
 	t.Parallel()
 	dir, trailing := t.TempDir(), func(c *Config) { c.TrailingBytes = 40.5 * recordSize }

@@ -221,7 +221,7 @@ func TestBatchWaitsForHalfOfTheCallers(t *testing.T) {
 			answer <- struct{}{}
 		}
 		come(0)
-		come(1) // the others were just answered, and may come again
+		come(1)       // the others were just answered, and may come again
 		for range 3 { // one after the other, on a busy machine
 			<-time.After(gatherAlone - 1)
 			come(1)
