@@ -126,7 +126,7 @@ func Fsck(dir string, o FsckOptions) (Report, error) {
 	r.NodeID, r.ClusterID = n.NodeID, n.ClusterID
 
 	path := filepath.Join(dir, raftDir, logFile)
-	found, err := scan(path)
+	found, err := scan(path, nil)
 	if err == nil && len(found) > 0 {
 		err = r.checkLog(path, found, o)
 	}

@@ -137,10 +137,7 @@ func OpenLog(dir string, o LogOptions) (*LogStore, error) {
 		}
 		return fmt.Errorf("raft log %s: %w", path, err)
 	}
-	found, err := scan(path)
-	if err == nil && len(found) > 0 {
-		err = verifyEntries(path)
-	}
+	found, err := scan(path, entryVerifier())
 	if err != nil {
 		return nil, failed(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"io"
 	"math"
+	"slices"
 )
 
 // The form of a bolt file, in the byte order of the machine. Pages have the size that the meta pages name.
@@ -174,13 +175,21 @@ func (f *boltFile) page(id uint64) (*page, error) {
 
 // bytes returns n bytes of a page.
 func (p *page) bytes(at, n int64) ([]byte, error) {
+	if at+n <= int64(len(p.head)) {
+		return p.head[at : at+n : at+n], nil
+	}
+	return p.read(nil, at, n)
+}
+
+// read copies n bytes of a page, into the memory of b if they fit.
+func (p *page) read(b []byte, at, n int64) ([]byte, error) {
 	if at+n > p.size {
 		return nil, damaged("%s: an element ends behind it", p.name)
 	}
 	if at+n <= int64(len(p.head)) {
-		return p.head[at : at+n : at+n], nil
+		return append(b[:0], p.head[at:at+n]...), nil
 	}
-	b := make([]byte, n)
+	b = slices.Grow(b[:0], int(n))[:n]
 	if _, err := p.rest.ReadAt(b, p.at+at); err != nil {
 		return nil, damaged("%s: %w", p.name, err)
 	}

@@ -37,8 +37,8 @@ func (s *span) deleted(from, to uint64) {
 
 // scan checks the bolt file at path, read-only, and returns the runs of entries in it, ascending; none when there is no file. It
 // comes before bbolt opens the file: that trusts what it reads, and walks the pages in goroutines of its own, where a damaged one
-// ends the process. What scan passes bbolt can walk. Entries are verified when they are read.
-func scan(path string) (found []span, err error) {
+// ends the process. What scan passes bbolt can walk. entry, if not nil, is given each entry and may refuse it.
+func scan(path string, entry func(index uint64, e element) error) (found []span, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -51,10 +51,10 @@ func scan(path string) (found []span, err error) {
 	if err != nil || info.Size() == 0 {
 		return nil, err
 	}
-	return scanPages(file, info.Size())
+	return scanPages(file, info.Size(), entry)
 }
 
-func scanPages(r io.ReaderAt, size int64) (found []span, err error) {
+func scanPages(r io.ReaderAt, size int64, entry func(index uint64, e element) error) (found []span, err error) {
 	f, err := openBolt(r, size)
 	if err != nil {
 		return nil, err
@@ -75,8 +75,11 @@ func scanPages(r io.ReaderAt, size int64) (found []span, err error) {
 			case len(e.key) != 8:
 				return damaged("%s: a key that is no index", e.in.name)
 			}
-			found, err = extend(found, binary.BigEndian.Uint64(e.key))
-			return err
+			index := binary.BigEndian.Uint64(e.key)
+			if found, err = extend(found, index); err != nil || entry == nil {
+				return err
+			}
+			return entry(index, e)
 		})
 	})
 	if err == nil && len(names) > 0 && !slices.Equal(names, []string{"conf", "logs"}) { // made by one transaction
