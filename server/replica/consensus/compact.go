@@ -15,6 +15,11 @@ import (
 // stateShare keeps a large state from being written all the time: a snapshot is due by bytes only after this fraction of the last one's size.
 const stateShare = 8
 
+// entryCost is what an entry counts beside its data. A start reads many small entries much more slowly than the same bytes in few.
+const entryCost = 512
+
+func weight(l *raft.Log) int64 { return int64(len(l.Data)) + entryCost }
+
 // backlog is what a start would have to apply on top of the newest snapshot.
 type backlog struct {
 	least int64         // Config.SnapshotBytes
@@ -65,7 +70,7 @@ func (s *sizes) add(l *raft.Log) {
 	if l.Index != s.first+uint64(len(s.bytes)) { // a new leader's first entry, or a snapshot, lies between
 		*s = sizes{first: l.Index}
 	}
-	if s.bytes = append(s.bytes, uint32(len(l.Data))); len(s.bytes) > sizesKept {
+	if s.bytes = append(s.bytes, uint32(weight(l))); len(s.bytes) > sizesKept {
 		s.first, s.bytes = s.first+1, s.bytes[1:]
 	}
 }
@@ -148,7 +153,7 @@ func (n *Node) trim(kept []*raft.SnapshotMeta, applied sizes) error {
 		case err != nil:
 			return err
 		}
-		room -= int64(len(entry.Data))
+		room -= weight(&entry)
 	}
 	return n.entries.DeleteRange(0, min(last, kept[len(kept)-1].Index-1))
 }

@@ -91,6 +91,15 @@ func TestSnapshotIsDueByBytes(t *testing.T) {
 	startAlone(t, dir, snapshotEvery(3)).savesAfter(2) // what it applied again counts
 }
 
+func TestSmallEntriesCountForMore(t *testing.T) {
+	t.Parallel()
+	a := startAlone(t, t.TempDir(), func(c *Config) { c.SnapshotBytes = 10 * entryCost })
+	for range 10 {
+		a.commit(fsm.Write{Kind: fsm.KindKey, ID: "k", Term: 1, Body: []byte{0}})
+	}
+	a.until("it takes a snapshot", func() bool { return a.newest().Index > 0 })
+}
+
 func TestLargeStateIsSavedLessOften(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -162,7 +171,7 @@ func TestLogIsKeptByBytes(t *testing.T) {
 // Only entries from before the start, or before the last election, are read to be weighed.
 func TestLogIsCutWithoutBeingRead(t *testing.T) {
 	t.Parallel()
-	dir, trailing := t.TempDir(), func(c *Config) { c.TrailingBytes = 40.5 * recordSize }
+	dir, trailing := t.TempDir(), func(c *Config) { c.TrailingBytes = 40.5 * (recordSize + entryCost) }
 	a := startAlone(t, dir, trailing)
 	a.saveAfter(50)
 	a.stop()
@@ -191,7 +200,7 @@ func TestSizesAreOfTheLastEntries(t *testing.T) {
 	add(sizesKept + 11)
 	add(sizesKept + 20)
 	for index, want := range map[uint64]bool{10: false, 11: true, sizesKept + 10: true, sizesKept + 11: false} {
-		if bytes, known := taken.of(index); known != want || known && bytes != int(index%7) {
+		if bytes, known := taken.of(index); known != want || known && bytes != int(index%7)+entryCost {
 			t.Errorf("entry %d: %d bytes, %v", index, bytes, known)
 		}
 		if _, known := s.of(index); known {

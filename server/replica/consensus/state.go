@@ -50,7 +50,7 @@ func (s sealedOff) ApplyBatch(logs []*raft.Log) []any {
 	var bytes int64
 	s.n.pace.commits.fire()
 	for _, l := range logs {
-		bytes += int64(len(l.Data))
+		bytes += weight(l)
 		s.n.sizes.add(l)
 		if l.Type == raft.LogConfiguration {
 			s.n.formed.Store(l.Index)
