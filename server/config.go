@@ -143,9 +143,9 @@ type RaftConfig struct {
 	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a candidate without a majority tries again"`
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
-	TrailingBytes      int64         `yaml:"trailing_bytes" help:"bytes of log entries kept behind a snapshot, if that is less than trailing_logs; those since the snapshot before it stay. 0 is no limit"`
+	TrailingBytes      int64         `yaml:"trailing_bytes" help:"bytes of log entries, each counting 512 more than it has, kept behind a snapshot, if that is less than trailing_logs; those since the snapshot before it stay. 0 is no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
-	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"bytes of log entries after which a snapshot is taken, or an eighth of the last snapshot's size if that is more. 0 is no limit"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"bytes of log entries, each counting 512 more than it has, after which a snapshot is taken, or an eighth of the last snapshot's size if that is more. 0 is no limit"`
 	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }

@@ -34,7 +34,7 @@
 //
 // The checksum of an entry rides in its Extensions, so that its data need not be copied. Every entry
 // is verified when the log is opened, since Raft panics over one it cannot read.
-// The pages of the bolt file are checked before that without bbolt (scan), since it looks for free
+// The pages of the bolt file are checked in the same pass without bbolt (scan), since it looks for free
 // pages in a goroutine whose panic or fault nobody can recover, and takes the transaction before the
 // last one when the newest meta page is damaged. When a write fails bbolt walks the file in that way
 // once more: a disk that then cannot read pages either may still end the process.

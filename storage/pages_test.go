@@ -85,7 +85,7 @@ func TestFlippedBitsOfEveryPage(t *testing.T) {
 				}
 				b := sound
 				b[at+bit/8] ^= 1 << (bit % 8)
-				_, err := scanPages(bytes.NewReader(b), int64(len(b)), nil)
+				_, err := scanPages(bytes.NewReader(b), int64(len(b)), entryVerifier())
 				var corrupt *CorruptError
 				switch {
 				case err != nil && !errors.As(err, &corrupt):
@@ -162,6 +162,7 @@ func FuzzScanPages(f *testing.F) {
 			raw = bytes.Clone(raw)
 			native.PutUint64(raw[int(at)%(len(raw)-8):], value)
 		}
+		_, _ = scanPages(bytes.NewReader(raw), int64(len(raw)), entryVerifier()) // neither panics nor hangs
 		found, err := scanPages(bytes.NewReader(raw), int64(len(raw)), nil)
 		if err != nil {
 			return

@@ -157,8 +157,8 @@ var destructionEnds = []struct{ what, advice string }{
 	{"use", `IN USE: the same multi-Region key lives in another region, with this material.`},
 	{"unknown", `Ask again when every node is up, unsealed and of this release.`},
 	{string(ceremony.CopyLog), `The log moves on with every change. Sooner: a smaller raft.trailing_logs and
-raft.snapshot_threshold, and a restart of one node after the other; unseal
-each before you stop the next.`},
+raft.snapshot_threshold, such as 1000, and a restart of one node after the
+other; unseal each before you stop the next.`},
 	{string(ceremony.CopySnapshots), `Snapshots go when two newer ones are there: raft.snapshot_threshold.`},
 	{"retain", `Backups go after backup.retain, once there is a newer one.`},
 	{string(ceremony.CopyBackups), `Nothing removes these backups. Verify one from after the deletion, then remove

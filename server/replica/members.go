@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -152,7 +153,7 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 		return roster.Node{}, err
 	}
 	if placed := r.placed(g); !placed[next.Name] && len(placed) >= MaxMembers {
-		return roster.Node{}, rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out a replica that is no longer needed", MaxMembers, next.Name)
+		return roster.Node{}, r.errFull(next.Name, placed)
 	}
 	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
 		if old.NodeID == "" || old.Removed {
@@ -170,8 +171,24 @@ func (r *Replica) admission(g *leadership, old roster.Node, known bool, next ros
 	return next, nil
 }
 
-// MaxMembers bounds a cluster: gossip knows 256 nodes, and the transaction that takes a level guards at most 254 members.
-const MaxMembers = 250
+const (
+	// MaxMembers bounds a cluster. A newcomer whose record was under way for long may be one more.
+	MaxMembers = 250
+	// maxServers is never passed: the transaction that takes a level guards no more, and gossip knows 256 nodes.
+	maxServers = fsm.MaxGuards - 2
+)
+
+// errFull refuses one member too many. It names a record that holds a place without being listed as a member, as after a recovery.
+func (r *Replica) errFull(name string, placed map[string]bool) error {
+	for _, s := range r.raft.Servers() {
+		delete(placed, string(s.Address))
+	}
+	spare := "a replica that is no longer needed"
+	if len(placed) > 0 {
+		spare = "a node that is gone for good; among those that hold a place and take no part is " + slices.Min(slices.Collect(maps.Keys(placed)))
+	}
+	return rpc.Errorf(rpc.KindRefused, "the cluster has %d members, the most there can be; node %s joins once 'lockstep operator remove' has taken out %s", MaxMembers, name, spare)
+}
 
 // placed returns the names that count towards MaxMembers. A record keeps a member's place while Raft has no incarnation of it.
 func (r *Replica) placed(g *leadership) map[string]bool {
@@ -240,6 +257,9 @@ func (r *Replica) enlist(ctx context.Context, g *leadership, n roster.Node) erro
 		if string(s.ID) == n.NodeID {
 			return nil
 		}
+	}
+	if len(r.raft.Servers()) >= maxServers { // from base on Raft sees to it that nobody else comes in
+		return r.errFull(n.Name, nil)
 	}
 	err = await(ctx, r.raft.AddNonvoter(raft.ServerID(n.NodeID), raft.ServerAddress(n.Name), base, r.timing.Propose))
 	return raftError(err)

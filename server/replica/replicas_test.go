@@ -115,17 +115,27 @@ func TestClusterHasALimit(t *testing.T) {
 	if err := r.raft.RemoveServer(raft.ServerID(last.NodeID), 0, 0).Error(); err != nil {
 		t.Fatal(err)
 	}
-	wantKind(t, r.join(t.Context(), late), rpc.KindRefused)
+	err := r.join(t.Context(), late)
+	if wantKind(t, err, rpc.KindRefused); !strings.HasSuffix(err.Error(), last.Name) {
+		t.Errorf("who holds the place is not named: %v", err)
+	}
 	if err := r.join(t.Context(), last); err != nil {
 		t.Errorf("a member comes back: %v", err)
-	}
-	if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), fsm.FirstLevel+1)); err != nil {
-		t.Errorf("a full cluster cannot take a level: %v", err)
 	}
 	if _, err := r.Remove(t.Context(), last.Name); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.join(t.Context(), late); err != nil {
 		t.Errorf("after a removal: %v", err)
+	}
+	// Records that were written late take it a little beyond the limit, and no further.
+	for i := MaxMembers; i < maxServers; i++ {
+		if err := r.enlist(t.Context(), r.leadership.Load(), absent(1000+i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantKind(t, r.enlist(t.Context(), r.leadership.Load(), absent(2000)), rpc.KindRefused)
+	if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), fsm.FirstLevel+1)); err != nil {
+		t.Errorf("a full cluster cannot take a level: %v", err)
 	}
 }
