@@ -85,7 +85,7 @@ func TestFlippedBitsOfEveryPage(t *testing.T) {
 				}
 				b := sound
 				b[at+bit/8] ^= 1 << (bit % 8)
-				_, err := scanPages(bytes.NewReader(b), int64(len(b)), entryVerifier())
+				_, err := scanPages(bytes.NewReader(b), int64(len(b)), nil)
 				var corrupt *CorruptError
 				switch {
 				case err != nil && !errors.As(err, &corrupt):
