@@ -155,17 +155,15 @@ func (s subject) spread(ctx context.Context) error {
 // join empties the last replica and times its return while clients make keys as fast as they can.
 func (s subject) join(ctx context.Context, kept string) error {
 	const contact = 6 * time.Second // the leader lets nobody replace a node that it has heard of lately
-	if _, failed := s.load(ctx, func(made int64) bool { return made < keys }); failed > 0 {
-		return fmt.Errorf("%d of %d keys were not made", failed, keys)
-	}
+	fmt.Printf("  before a replica joins: %s\n", s.load(ctx, func(made int64) bool { return made < keys }))
 	i := len(s.Nodes) - 1
 	if err := errors.Join(s.Kill(i), pause(ctx, contact), os.RemoveAll(filepath.Join(kept, fmt.Sprint("node-", i), "data"))); err != nil {
 		return err
 	}
-	var made, failed int64
+	var load string
 	var joined atomic.Bool
 	var loading sync.WaitGroup
-	loading.Go(func() { made, failed = s.load(ctx, func(int64) bool { return !joined.Load() }) })
+	loading.Go(func() { load = s.load(ctx, func(int64) bool { return !joined.Load() }) })
 	begun := time.Now()
 	err := s.Restart(ctx, i)
 	took := time.Since(begun)
@@ -173,25 +171,28 @@ func (s subject) join(ctx context.Context, kept string) error {
 	if loading.Wait(); err != nil {
 		return err
 	}
-	fmt.Printf("  an empty replica serves after %.1f s, beside %d changes, of which %d failed\n", took.Seconds(), made, failed)
+	fmt.Printf("  an empty replica serves after %.1f s, beside %s\n", took.Seconds(), load)
 	return nil
 }
 
-// load has all clients make keys for as long as more says.
-func (s subject) load(ctx context.Context, more func(made int64) bool) (made, failed int64) {
-	var all, refused atomic.Int64
+// load has all clients make keys for as long as more says, and tells how that went.
+func (s subject) load(ctx context.Context, more func(made int64) bool) string {
+	var all, failed atomic.Int64
+	var first error
 	var running sync.WaitGroup
 	for range clients {
 		running.Go(func() {
 			for ; ctx.Err() == nil && more(all.Load()); all.Add(1) {
-				if s.create("none")(ctx) != nil {
-					refused.Add(1)
+				if err := s.create("none")(ctx); err != nil && failed.Add(1) == 1 {
+					first = err
 				}
 			}
 		})
 	}
-	running.Wait()
-	return all.Load(), refused.Load()
+	if running.Wait(); first != nil {
+		return fmt.Sprintf("%d changes, of which %d failed, the first with: %v", all.Load(), failed.Load(), first)
+	}
+	return fmt.Sprintf("%d changes, of which none failed", all.Load())
 }
 
 func pause(ctx context.Context, d time.Duration) error {
