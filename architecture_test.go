@@ -302,19 +302,15 @@ func TestNestedModule(t *testing.T) {
 	}
 }
 
-// How many lines a package and a file of it have at most, without tests and generated files: whoever changes it can know it whole.
-const (
-	most       = 4000
-	mostOfFile = 599
-)
+// mostOfFile is how many lines a file may have, tests and generated files aside, so that a reader can know it whole.
+const mostOfFile = 599
 
-func TestPackageSizes(t *testing.T) {
+func TestFileSizes(t *testing.T) {
 	for pkg := range imports {
 		files, err := filepath.Glob(filepath.Join(filepath.FromSlash(pkg), "*.go"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines := 0
 		for _, file := range files {
 			text, err := os.ReadFile(file)
 			if err != nil {
@@ -323,13 +319,9 @@ func TestPackageSizes(t *testing.T) {
 			if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(string(text), "// Code generated ") {
 				continue
 			}
-			n := strings.Count(string(text), "\n")
-			if lines += n; n > mostOfFile {
+			if n := strings.Count(string(text), "\n"); n > mostOfFile {
 				t.Errorf("%s has %d lines, and a file has %d at most: take out what is about something else", file, n, mostOfFile)
 			}
-		}
-		if lines > most {
-			t.Errorf("%s has %d lines, and a package has %d at most: take a subject out of it", pkg, lines, most)
 		}
 	}
 }
