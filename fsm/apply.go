@@ -35,8 +35,8 @@ func (s *state) expire() {
 	}
 }
 
-// commit applies one checked transaction, wholly or not at all.
-func (s *state) commit(t *Txn) Outcome {
+// commit applies one checked transaction of a command with that stamp, wholly or not at all.
+func (s *state) commit(t *Txn, stamp int64) Outcome {
 	if m, ok := s.memos.Get(t.ID); ok {
 		return m.answer(t.Request, s.index)
 	}
@@ -50,6 +50,9 @@ func (s *state) commit(t *Txn) Outcome {
 		}
 		next.replaced = true
 		*s = *next
+	}
+	if t.setsBack() {
+		s.setBack(stamp)
 	}
 	var refs []Ref
 	if len(t.Writes) > 0 {

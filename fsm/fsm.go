@@ -123,7 +123,7 @@ func (f *FSM) apply(index uint64, data []byte) (any, error) {
 	outcomes := make([]Outcome, len(c.Txns))
 	for i := range c.Txns {
 		t := &c.Txns[i]
-		outcomes[i] = s.commit(t)
+		outcomes[i] = s.commit(t, c.Stamp)
 		if outcomes[i].Status == Applied {
 			f.changes = append(f.changes, Change{Index: index, Stamp: s.logTime, Event: t.Event, Refs: outcomes[i].Refs})
 		}

@@ -112,6 +112,7 @@ func (f *FSM) BeginEpoch(epoch uint64) {
 		}
 	}
 	s.begins()
+	s.holdAfterRecovery()
 	f.publish(true)
 }
 

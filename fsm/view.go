@@ -9,7 +9,7 @@ func (v *View) Index() uint64 { return v.t.index }
 // Epoch returns the number of the history that indexes count in.
 func (v *View) Epoch() uint64 { return v.t.epoch }
 
-// LogTime returns the highest stamp of the log so far, in ms. It never goes back.
+// LogTime returns the highest stamp of the log so far, in ms. It goes back only when it is set back, see SetBackID.
 func (v *View) LogTime() int64 { return v.t.logTime }
 
 // Get returns a live record.

@@ -68,7 +68,7 @@ func ReadState(dir string) (Kept, error) {
 }
 
 // Changed returns when the last change was made that is in the state, by the clocks of the cluster.
-func (k Kept) Changed() time.Time { return time.UnixMilli(k.view.LogTime()).UTC() }
+func (k Kept) Changed() time.Time { return time.UnixMilli(k.view.ChangedAt()).UTC() }
 
 // Difference is how the records of one kind differ between two directories.
 type Difference struct {

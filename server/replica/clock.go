@@ -3,6 +3,7 @@ package replica
 import (
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/platform"
 	"github.com/lockstep-kms/lockstep/server/replica/logtime"
 )
@@ -51,16 +52,27 @@ func (r *Replica) median(g *leadership) int64 {
 	return g.clocks.Median(voters, r.clock.Boot())
 }
 
-// LogNow is the time in Unix milliseconds that a proposal made now would get, as far as known here.
-func (r *Replica) LogNow() int64 {
-	now := r.fsm.View().LogTime()
+// LogNow is the log time in Unix milliseconds that a proposal made now would get, as far as known here. It stays ahead
+// after clocks that were wrong, so dates are taken from Clock.
+func (r *Replica) LogNow() int64 { return max(r.fsm.View().LogTime(), r.Clock()) }
+
+// Clock is the voters' median clock in Unix milliseconds, as far as known here, and log time before it is known.
+func (r *Replica) Clock() int64 {
 	if g := r.leadership.Load(); g != nil {
-		return max(now, r.median(g))
+		return r.median(g)
 	}
 	if line := r.timeline.Load(); line != nil {
-		now = max(now, line.At(r.glance()))
+		return line.At(r.glance())
 	}
-	return now
+	return r.fsm.View().LogTime()
+}
+
+// Ahead returns how far log time is ahead of the voters' clocks, or 0 when that is too little to be wrong.
+func (r *Replica) Ahead() time.Duration {
+	if ahead := r.fsm.View().LogTime() - r.Clock(); ahead > fsm.TimeAhead {
+		return time.Duration(ahead) * time.Millisecond
+	}
+	return 0
 }
 
 // clockOffset is this node's clock against the voters' median, as the leader last told it.

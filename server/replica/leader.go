@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,10 @@ type leadership struct {
 	working atomic.Bool // scheduled work is under way
 	tending atomic.Bool // the membership is being brought in order
 	raising atomic.Bool // the next level is being taken
+	noting  atomic.Bool // the time is being looked at or noted
+
+	found    int64           // the cluster's time as this node knew it before it led, in ms; set before g is public
+	measured *logtime.Sample // guarded by noting: since when this leader has measured time; nil while it is sealed
 
 	// entry lets everyEntry nodes join at a time, or a level be taken: nobody comes in meanwhile who does not know it.
 	entry *semaphore.Weighted
@@ -132,6 +137,7 @@ func (r *Replica) becomeReady(g *leadership) {
 			err = r.verify(g)
 			if err == nil && r.stillLeads(g) {
 				r.log.Info("this node leads", "term", g.term)
+				g.found = cmp.Or(r.LogNow(), r.median(g)) // a new cluster has no time yet
 				r.leadership.Store(g)
 				if !r.stillLeads(g) || g.ctx.Err() != nil {
 					r.leadership.CompareAndSwap(g, nil)
@@ -164,6 +170,7 @@ func (r *Replica) duties(g *leadership) {
 	r.tend(g)
 	r.raise(g)
 	r.checkpoint(g)
+	r.watchTime(g)
 	r.work(g)
 }
 

@@ -58,11 +58,11 @@ func (r *Replica) mayWork() bool {
 	return true
 }
 
-// dropTombstones drops what was deleted more than seven days of log time ago.
+// dropTombstones drops what was deleted more than seven days of log time ago. It waits while log time is wrong.
 func (r *Replica) dropTombstones(ctx context.Context, g *leadership) error {
 	for {
 		n, oldest := r.fsm.View().Tombstones()
-		if n == 0 || !r.Due(oldest+fsm.TombstoneAge+time.Second.Milliseconds()) {
+		if n == 0 || r.Ahead() > 0 || !r.Elapsed(oldest, oldest+fsm.TombstoneAge+time.Second.Milliseconds()) {
 			return nil
 		}
 		done, err := r.apply(ctx, fsm.EncodeDropTombstones(r.stamp(g)))

@@ -9,6 +9,7 @@ import (
 const (
 	clockJump  = 2 * time.Second  // a clock that moved so much against time passed has jumped
 	clockFresh = 10 * time.Second // older samples do not count
+	clockWrong = 30 * time.Second // a stamp that is so far ahead of the median is not kept up
 )
 
 // Sample is a node's wall clock at a moment of this node's boot clock.
@@ -55,20 +56,24 @@ func (c *Clocks) recent(voters []string, now time.Duration) (walls []int64) {
 	return walls
 }
 
-// Median is the voters' median clock at now; of an even number the earlier of the two in the middle,
-// since log time can be late but never goes back. While less than a majority is heard of, the last
-// median runs on.
+// Median is the voters' median clock at now. The last median runs on, and moves only as far as a majority of all voters
+// says that it is early or late. So one wrong clock moves it in neither direction, even while another voter is away.
 func (c *Clocks) Median(voters []string, now time.Duration) int64 {
 	if walls := c.recent(voters, now); len(walls) > len(voters)/2 {
 		slices.Sort(walls)
-		c.line = Sample{Wall: walls[(len(walls)-1)/2], Boot: now}
+		majority := len(voters)/2 + 1
+		earliest, latest := walls[len(walls)-majority], walls[majority-1]
+		c.line = Sample{Wall: min(max(c.line.At(now), earliest), latest), Boot: now}
 	}
 	return c.line.At(now)
 }
 
-// Next is the stamp of an entry logged now: the median, never before an earlier stamp.
+// Next is the stamp of an entry logged now: the median. It is before an earlier stamp only when that one is far ahead:
+// log time is set back to such a stamp when a person asks for it.
 func (c *Clocks) Next(voters []string, now time.Duration) int64 {
-	c.stamp = max(c.stamp, c.Median(voters, now))
+	if median := c.Median(voters, now); median > c.stamp || c.stamp-median > clockWrong.Milliseconds() {
+		c.stamp = median
+	}
 	return c.stamp
 }
 
