@@ -202,7 +202,7 @@ func (c *Client) overNodes(ctx context.Context, t target, o *options, ask func(c
 	failed := make([]error, len(c.nodes)) // the last error of each
 	for i := range attempts {
 		if i > 0 && i%len(order) == 0 && !pause(ctx, err) {
-			return c.unanswered(failed, err)
+			return c.unanswered(failed)
 		}
 		n := order[i%len(order)]
 		o.meta.Attempts = i + 1
@@ -217,24 +217,26 @@ func (c *Client) overNodes(ctx context.Context, t target, o *options, ask func(c
 		if !mayRepeat(err, t.again) {
 			return err
 		}
-		failed[n.at] = err
+		if o.idempotencyKey == "" || !mayHaveApplied(failed[n.at]) { // a later refusal does not undo that attempt
+			failed[n.at] = err
+		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return c.unanswered(failed, err)
+	return c.unanswered(failed)
 }
 
-// unanswered is the error when every attempt failed, the last one with last.
-func (c *Client) unanswered(failed []error, last error) error {
+// unanswered is the error when every attempt failed.
+func (c *Client) unanswered(failed []error) error {
 	var u Unanswered
 	for i, err := range failed {
 		if err != nil {
 			u.Nodes = append(u.Nodes, NodeError{Addr: c.nodes[i].base, Err: err})
 		}
 	}
-	if len(u.Nodes) < 2 {
-		return last
+	if len(u.Nodes) == 1 {
+		return u.Nodes[0].Err
 	}
 	return &u
 }
@@ -285,6 +287,14 @@ func mayRepeat(err error, again repeat) bool {
 	default:
 		return true
 	}
+}
+
+// mayHaveApplied reports whether a write that ended with err may have taken effect nevertheless.
+func mayHaveApplied(err error) bool {
+	if e, answered := errors.AsType[*Error](err); answered {
+		return e.Err.Code.Class() == kms.ClassUnknown
+	}
+	return err != nil && !neverSent(err)
 }
 
 // neverSent reports whether a connection could not even be made.

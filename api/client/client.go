@@ -107,14 +107,18 @@ func (u *Unanswered) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the nodes' errors, first what was answered: that has a code.
+// Unwrap returns the nodes' errors, first what was answered: that has a code. An unknown outcome comes before all,
+// since the other nodes' refusals do not mean that nothing was done.
 func (u *Unanswered) Unwrap() []error {
 	var answered, silent []error
 	for _, n := range u.Nodes {
-		if errors.As(n.Err, new(*Error)) {
-			answered = append(answered, n.Err)
-		} else {
+		switch {
+		case !errors.As(n.Err, new(*Error)):
 			silent = append(silent, n.Err)
+		case mayHaveApplied(n.Err):
+			answered = append([]error{n.Err}, answered...)
+		default:
+			answered = append(answered, n.Err)
 		}
 	}
 	return append(answered, silent...)

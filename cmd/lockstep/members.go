@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/url"
 	"slices"
 	"time"
 
@@ -70,7 +73,9 @@ func (a commands) operatorRemove() *cobra.Command {
 		Use: "remove NAME", Short: "Remove a node; its name and its certificate's key are refused from then on", Args: cli.Exactly("NAME"),
 		Long: `Removes a node and reports how many failures the cluster can then survive. On a terminal it asks for
 confirmation. The node seals itself when it learns of its removal. With --wait all, the command returns only
-when the node can no longer serve: immediately if it is reachable, otherwise when its lease expires.`,
+when the node can no longer serve: immediately if it is reachable, otherwise when its lease expires.
+
+The leader first asks the voters that would remain, and refuses unless a majority of them answers.`,
 		Example: "  lockstep operator remove node-4\n  lockstep operator remove node-4 --wait all",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return takeVote(cmd.Context(), a, args[0], "remove", "is removed", yes, (*client.Client).RemoveMember, &kms.RemoveMemberRequest{Name: args[0]})
@@ -157,8 +162,13 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 	if err != nil {
 		return err
 	}
-	if !has(answer, old, nil) { // a name that was mistyped, or an earlier run removed it
-		return fmt.Errorf("there is no node called %s, so nothing was removed; 'lockstep operator members' lists the nodes", old)
+	if !has(answer, old, nil) {
+		hint := ""
+		if has(answer, next, nil) {
+			hint = fmt.Sprintf(". %s is a member: if an earlier run removed %s, the replacement is complete", next, old)
+		}
+		return fmt.Errorf("there is no node called %s, so nothing was removed; "+
+			"'lockstep operator members' lists the nodes%s", old, hint)
 	}
 	if !has(answer, next, nil) {
 		if err := c.AllowMember(ctx, &kms.AllowMemberRequest{Name: next}); err != nil {
@@ -182,10 +192,31 @@ func (a commands) replace(ctx context.Context, old, next string) error {
 	}
 	if has(answer, old, nil) {
 		if err := c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: old}); err != nil {
-			return err
+			return unconfirmed(err, old)
 		}
 	}
 	return a.Print(kms.Empty{}, func(w io.Writer) { fmt.Fprintf(w, "%s has the place of %s.\n", next, old) })
+}
+
+// unconfirmed says of a change whose answer is missing that it may have been made. Other errors stay as they are.
+func unconfirmed(err error, name string) error {
+	if !answerLost(err) {
+		return err
+	}
+	return fmt.Errorf("%s may have lost its vote all the same: 'lockstep operator members' shows it, and "+
+		"repeating the command is safe: %w", name, err)
+}
+
+// answerLost reports whether some node was sent a request and did not say what became of it.
+func answerLost(err error) bool {
+	if u, ok := errors.AsType[*client.Unanswered](err); ok {
+		return slices.ContainsFunc(u.Unwrap(), answerLost)
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Op != "dial"
+	}
+	return kms.CodeOf(err) == kms.CodeOutcomeUnknown ||
+		errors.As(err, new(*url.Error)) && !errors.As(err, new(*tls.CertificateVerificationError))
 }
 
 // has reports whether there is a member of that name, for whom ok holds.
@@ -222,5 +253,7 @@ func takeVote[Request any](ctx context.Context, a commands, name, verb, done str
 			return errors.New("nothing was changed")
 		}
 	}
-	return cli.Call(ctx, a.App, c, cli.Silent(method), r, func(w io.Writer, _ *kms.Empty) { fmt.Fprintf(w, "%s %s.\n%s", name, done, bearing("")) })
+	return unconfirmed(cli.Call(ctx, a.App, c, cli.Silent(method), r, func(w io.Writer, _ *kms.Empty) {
+		fmt.Fprintf(w, "%s %s.\n%s", name, done, bearing(name))
+	}), name)
 }

@@ -173,5 +173,8 @@ func changeAtLeader[Q, A any](ctx context.Context, r *Replica, method string, q 
 	if err != nil && rpc.Elsewhere(err) && (led || r.raft.LeaderChanges() != changes) {
 		err = rpc.Errorf(rpc.KindOutcomeUnknown, "the change may or may not have been begun, and it is safe to repeat: %v", err)
 	}
+	if remote, ok := err.(*transport.RemoteError); ok && !rpc.WasRemoved(err) { // the operator needs the leader's words
+		err = rpc.Errorf(rpc.KindOf(err), "%s", remote.Message)
+	}
 	return a, err
 }

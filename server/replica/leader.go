@@ -41,6 +41,8 @@ type leadership struct {
 	entry *semaphore.Weighted
 	// newcomer is held by one new name at a time, so that two do not take the last place.
 	newcomer *semaphore.Weighted
+	// shrinking is held by one removal or demotion at a time.
+	shrinking *semaphore.Weighted
 
 	mu      sync.Mutex
 	told    bool                // guarded by mu: that this node leads
@@ -121,7 +123,8 @@ func (r *Replica) announce(g *leadership) {
 // newLeadership begins the leadership of the current term. It becomes ready in a goroutine of its own.
 func (r *Replica) newLeadership() *leadership {
 	g := &leadership{term: r.raft.CurrentTerm(), since: r.clock.Boot(), members: map[string]*contact{}, digests: digests{},
-		entry: semaphore.NewWeighted(everyEntry), newcomer: semaphore.NewWeighted(1)}
+		entry: semaphore.NewWeighted(everyEntry), newcomer: semaphore.NewWeighted(1),
+		shrinking: semaphore.NewWeighted(1)}
 	g.ctx, g.cancel = context.WithCancel(r.ctx)
 	g.clocks = logtime.New(r.fsm.View().LogTime(), g.since)
 	g.checked, g.worked = g.since, g.since

@@ -314,15 +314,15 @@ func plan(servers []raft.Server, records map[string]roster.Node) (changes []chan
 // change takes a step that was decided on the configuration at index base. base is read before that
 // configuration is: when it has changed meanwhile, Raft refuses the step.
 func (r *Replica) change(ctx context.Context, g *leadership, base uint64, c change) error {
+	if err := r.keepsMajority(ctx, g, c); err != nil {
+		return err
+	}
 	if c.deed == promote {
 		r.log.Info("a member becomes a voter", "node", c.server.Address, "id", c.server.ID)
 		err := raftError(await(ctx, r.raft.AddVoter(c.server.ID, c.server.Address, base, r.timing.Propose)))
 		if err == nil {
 			r.tell(Event{Name: EventPromoted, Member: string(c.server.Address)})
 		}
-		return err
-	}
-	if err := r.costsQuorum(g, c.server); err != nil {
 		return err
 	}
 	if string(c.server.ID) == r.nodeID { // a leader does not remove itself: its successor does
@@ -375,52 +375,9 @@ func (r *Replica) tend(g *leadership) {
 // steps lists what is to be done and can be done now.
 func (r *Replica) steps(g *leadership) []change {
 	removals := slices.DeleteFunc(plan(r.raft.Servers(), g.roster.All(r.fsm.View())), func(c change) bool {
-		return r.costsQuorum(g, c.server) != nil
+		return !r.looksSparable(g, c.server)
 	})
 	return append(removals, r.promotions(g)...)
-}
-
-// costsQuorum refuses to take out a voter whose absence would leave no majority that is known to be
-// well: heard of lately and without trouble. One that is not in contact is part of no majority, so
-// that taking it out costs none.
-func (r *Replica) costsQuorum(g *leadership, s raft.Server) error {
-	if s.Suffrage != raft.Voter || !r.inContact(g, string(s.ID)) {
-		return nil
-	}
-	now, well, left := r.clock.Boot(), 0, 0
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, v := range r.raft.Voters() {
-		if v.ID == s.ID {
-			continue
-		}
-		left++
-		c := g.members[string(v.ID)]
-		self := string(v.ID) == r.nodeID
-		if self && r.illness() == "" || !self && c != nil && now-c.last <= r.timing.Contact && c.report.Trouble == "" {
-			well++
-		}
-	}
-	if well > left/2 {
-		return nil
-	}
-	return rpc.Errorf(rpc.KindRefused, "without node %s the cluster would have no majority: of the %d other voters %d are in contact and well", s.Address, left, well)
-}
-
-// sparable is costsQuorum once every voter had the time to be heard of in this leadership.
-func (r *Replica) sparable(ctx context.Context, g *leadership, s raft.Server) error {
-	for {
-		err := r.costsQuorum(g, s)
-		if err == nil || r.clock.Boot()-g.since > r.timing.Contact {
-			return err
-		}
-		if g.ctx.Err() != nil {
-			return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", r.name)
-		}
-		if !transport.Pause(ctx, rpc.RetryGap) {
-			return err
-		}
-	}
 }
 
 const promotionLag = 1000 // commands that a non-voter may be behind when it is promoted
@@ -498,44 +455,45 @@ func (r *Replica) admin(ctx context.Context, q adminRequest) (uint64, error) {
 	if !transport.ValidName(q.Name) {
 		return 0, rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", q.Name)
 	}
+	if q.Remove {
+		return r.removeMember(ctx, g, q.Name)
+	}
 	v := r.fsm.View()
-	n, revision, known := r.member(v, q.Name)
-	if !q.Remove {
-		if n.Allowed {
-			return v.Index(), nil
-		}
-		n.Allowed = true
-		index, err := r.write(ctx, v, n, revision, "node.allowed")
-		if err == nil {
-			r.tell(Event{Name: EventAllowed, Member: n.Name})
-		}
-		return index, err
+	n, revision, _ := r.member(v, q.Name)
+	if n.Allowed {
+		return v.Index(), nil
 	}
+	n.Allowed = true
+	index, err := r.write(ctx, v, n, revision, "node.allowed")
+	if err == nil {
+		r.tell(Event{Name: EventAllowed, Member: n.Name})
+	}
+	return index, err
+}
+
+// removeMember does Remove on the leader.
+func (r *Replica) removeMember(ctx context.Context, g *leadership, name string) (uint64, error) {
+	end, err := r.beginShrink(ctx, g)
+	if err != nil {
+		return 0, err
+	}
+	defer end()
+	v := r.fsm.View()
+	n, revision, known := r.member(v, name)
 	if !known {
-		return 0, errNoMember(q.Name)
-	}
-	if q.Name == r.name && len(r.raft.Voters()) == 1 {
-		return 0, rpc.Errorf(rpc.KindRefused, "node %s is the only voter", q.Name)
-	}
-	done := n.Removed && !n.Allowed
-	n.Removed, n.Allowed, n.Demoted = true, false, false
-	for _, c := range plan(r.raft.Servers(), map[string]roster.Node{n.Name: n}) {
-		if err := r.sparable(ctx, g, c.server); err != nil {
-			return 0, err
-		}
-	}
-	if q.Name == r.name { // it serves until its successor removes it
-		return 0, r.yield(ctx, "this node is being removed")
+		return 0, errNoMember(name)
 	}
 	index := v.Index()
-	if !done {
+	if !n.Removed || n.Allowed {
+		if err := r.mayLoseVote(ctx, g, name, "this node is being removed"); err != nil {
+			return 0, err
+		}
+		n.Removed, n.Allowed, n.Demoted = true, false, false
 		if index, err = r.write(ctx, v, n, revision, "node.removed"); err != nil {
 			return 0, err
 		}
 	}
-	if _, err := r.amend(ctx, g, n); err != nil {
-		return 0, err
-	}
+	r.finishShrink(ctx, g, name)
 	return index, nil
 }
 

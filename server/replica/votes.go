@@ -35,9 +35,14 @@ func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) 
 	if err != nil {
 		return 0, err
 	}
+	end, err := r.beginShrink(ctx, g)
+	if err != nil {
+		return 0, err
+	}
+	defer end()
 	v := r.fsm.View()
 	n, revision, _ := r.member(v, q.Name)
-	server, ok := r.server(q.Name)
+	_, ok := r.server(q.Name)
 	if !ok || n.Removed {
 		return 0, errNoMember(q.Name)
 	}
@@ -45,16 +50,10 @@ func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) 
 		return 0, rpc.Errorf(rpc.KindRefused, "node %s is a replica: restart it without the setting replica to give it a vote", q.Name)
 	}
 	event := "node.promoted"
-	if !q.Vote {
+	if !q.Vote && !n.Demoted {
 		event = "node.demoted"
-		if voters := r.raft.Voters(); len(voters) == 1 && voters[0].ID == server.ID {
-			return 0, rpc.Errorf(rpc.KindRefused, "node %s is the only voter", q.Name)
-		}
-		if err := r.sparable(ctx, g, server); err != nil {
+		if err := r.mayLoseVote(ctx, g, q.Name, "this node is being demoted"); err != nil {
 			return 0, err
-		}
-		if q.Name == r.name {
-			return 0, r.yield(ctx, "this node is being demoted")
 		}
 	}
 	index := v.Index()
@@ -64,8 +63,8 @@ func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) 
 			return 0, err
 		}
 	}
-	_, err = r.amend(ctx, g, n)
-	return index, err
+	r.finishShrink(ctx, g, q.Name)
+	return index, nil
 }
 
 // Lead has the member called name lead, or with "" the fittest other one, and returns who leads then.
