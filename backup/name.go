@@ -1,10 +1,13 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 )
 
 // Name is what a backup is called that a node makes by schedule. Those of one cluster sort by time.
@@ -30,6 +33,22 @@ func (n Name) String() string {
 
 // Same reports whether both are backups of one cluster, with no restore between them.
 func (n Name) Same(other Name) bool { return n.Cluster == other.Cluster && n.Epoch == other.Epoch }
+
+// Compare orders names by cluster, then by epoch, then by date.
+func (n Name) Compare(other Name) int {
+	return cmp.Or(cmp.Compare(n.Cluster, other.Cluster), cmp.Compare(n.Epoch, other.Epoch), n.Made.Compare(other.Made))
+}
+
+// Future reports whether the backup is dated later than now, by more than good clocks differ.
+func (n Name) Future(now time.Time) bool { return n.Made.After(now.Add(time.Minute)) }
+
+// Began returns the time of the restore or recovery that began the backup's epoch, or zero if there was none.
+func (n Name) Began() time.Time {
+	if at := fsm.EpochTime(n.Epoch); at != 0 {
+		return time.Unix(at, 0)
+	}
+	return time.Time{}
+}
 
 // ParseName reads the name of a file. ok is false when no node called it so.
 func ParseName(file string) (n Name, ok bool) {

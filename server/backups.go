@@ -26,11 +26,13 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 	if b.Retain != 0 && b.Retain < time.Hour {
 		bad("backup.retain: at least 1h, or 0 for ever")
 	}
-	if strings.HasPrefix(b.To, place.Scheme) {
-		if _, err := place.NewBucket(b.To, func(string) string { return "" }); err != nil {
-			bad("backup.to: %w", err)
-		}
-	} else if b.To != "" && c.DataDir != "" && inside(c.DataDir, b.To) {
+	to, err := place.At(b.To, func(string) string { return "" })
+	switch _, directory := to.(place.Directory); {
+	case err != nil:
+		bad("backup.to: %w", err)
+	case b.To == "-":
+		bad("backup.to: scheduled backups go to a directory or s3://BUCKET/PREFIX, not to standard output")
+	case directory && b.To != "" && c.DataDir != "" && inside(c.DataDir, b.To):
 		bad("backup.to: a backup in data_dir is lost with it; name a directory elsewhere, best on another machine")
 	}
 }

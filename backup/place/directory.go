@@ -41,7 +41,7 @@ func (d Directory) Put(ctx context.Context, name string, write func(io.Writer) e
 	buffered := bufio.NewWriterSize(&careful{ctx: ctx, file: f, Directory: d}, 1<<20)
 	err = write(buffered)
 	if err == nil {
-		err = errors.Join(buffered.Flush(), f.Sync())
+		err = errors.Join(buffered.Flush(), platform.Sync(f))
 	}
 	platform.Forget(f.Fd()) // so that it is read from the disk
 	if err := errors.Join(err, f.Close()); err != nil {

@@ -2,61 +2,150 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
 	"strings"
+	"time"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/backup/place"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
-// findSnapshot returns where a backup is, its name there, and the two together. Of a directory or bucket it is the newest one that a node made by schedule.
-func (a commands) findSnapshot(ctx context.Context, at string) (p place.Place, name, whole string, err error) {
-	if strings.HasPrefix(at, place.Scheme) {
-		at = strings.TrimSuffix(at, "/")
-		if dir, file := path.Split(at); strings.HasSuffix(file, backup.Suffix) && dir != place.Scheme {
-			p, err = place.NewBucket(dir, a.Env)
-			return p, file, at, err
-		}
-		if p, err = place.NewBucket(at, a.Env); err != nil {
-			return nil, "", "", err
-		}
-		name, err = newestIn(ctx, p, at)
-		return p, name, at + "/" + name, err
-	}
-	info, err := os.Stat(at)
+// openSnapshot opens the backup in a file, a pipe or a bucket, or the newest scheduled one in a directory or under a
+// bucket's prefix. Call it before reading shares or answers, because the backup may take up standard input.
+func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
+	f *backup.File, s *snapshotAnswer, closeFile func() error, err error,
+) {
+	c, file, err := a.findSnapshot(ctx, at)
 	if err != nil {
-		return nil, "", "", err
+		return nil, nil, nil, err
 	}
-	if !info.IsDir() {
-		return place.Directory{Path: filepath.Dir(at)}, filepath.Base(at), at, nil
+	if f, s, err = readSnapshot(c, c.Size(), file, verify); err != nil {
+		return nil, nil, nil, errors.Join(err, c.Close())
 	}
-	p = place.Directory{Path: at}
-	name, err = newestIn(ctx, p, at)
-	return p, name, filepath.Join(at, name), err
+	return f, s, c.Close, nil
 }
 
-// newestIn returns the name of the newest backup in a place that has those of one cluster.
-func newestIn(ctx context.Context, p place.Place, at string) (string, error) {
-	files, err := p.List(ctx)
+// findSnapshot returns the bytes of the backup that at stands for, and its full name.
+func (a commands) findSnapshot(ctx context.Context, at string) (c place.Content, file string, err error) {
+	bucket, err := place.IsBucket(at)
 	if err != nil {
-		return "", err
+		return nil, "", cli.WrongUse(err)
 	}
-	var newest backup.Name
-	for _, f := range files {
-		n, ok := backup.ParseName(f.Name)
-		switch {
-		case !ok:
-		case newest.Cluster != "" && newest.Cluster != n.Cluster:
-			return "", fmt.Errorf("%s has backups of several clusters: name one, such as %s or %s", at, newest, n)
-		case n.Epoch > newest.Epoch || n.Epoch == newest.Epoch && n.Made.After(newest.Made):
-			newest = n
+	if bucket {
+		return a.findInBucket(ctx, at)
+	}
+	info, err := os.Stat(at)
+	switch {
+	case at == "-", err == nil && namesStream(at, a.In) && (!info.Mode().IsRegular() || strings.HasPrefix(at, "/dev/")):
+		c, err = a.readStandardInput()
+	case err != nil:
+	case info.IsDir():
+		return a.openNewest(ctx, at)
+	case info.Mode().IsRegular():
+		c, err = a.openFile(ctx, at)
+	default:
+		var pipe *os.File
+		if pipe, err = os.Open(at); err == nil {
+			defer pipe.Close()
+			c, err = readPipe(pipe, at)
 		}
 	}
-	if newest.Cluster == "" {
-		return "", fmt.Errorf("%s has no backup that a node made by schedule: name the file", at)
+	return c, at, err
+}
+
+// findInBucket takes a URL as a prefix unless it ends like a backup's name, or nothing is found under that prefix.
+func (a commands) findInBucket(ctx context.Context, at string) (c place.Content, file string, err error) {
+	_, name := place.Split(at)
+	if strings.HasSuffix(name, backup.Suffix) {
+		c, err = a.openFile(ctx, at)
+		return c, at, err
 	}
-	return newest.String(), nil
+	c, file, err = a.openNewest(ctx, at)
+	if name != "" && errors.Is(err, errNoScheduled) {
+		if c, err := a.openFile(ctx, at); err == nil {
+			return c, at, nil
+		}
+	}
+	return c, file, err
+}
+
+func (a commands) openFile(ctx context.Context, file string) (place.Content, error) {
+	at, name := place.Split(file)
+	p, err := place.At(at, a.Env)
+	if err != nil {
+		return nil, err
+	}
+	return p.Open(ctx, name)
+}
+
+func (a commands) openNewest(ctx context.Context, at string) (c place.Content, file string, err error) {
+	p, err := place.At(at, a.Env)
+	if err != nil {
+		return nil, "", err
+	}
+	name, notes, err := newestIn(ctx, p, at, time.Now())
+	if err != nil {
+		return nil, "", err
+	}
+	if len(notes) > 0 && isTerminal(a.Err) { // Scripts expect one line there at most, and only after a failure.
+		fmt.Fprintln(a.Err, strings.Join(notes, "\n"))
+	}
+	c, err = p.Open(ctx, name.String())
+	return c, place.Join(at, name.String()), err
+}
+
+// save writes a verified backup of the cluster to a file, a pipe or a bucket. It replaces nothing.
+func (a commands) save(ctx context.Context, c *client.Client, to string) (s *snapshotAnswer, err error) {
+	write := func(w io.Writer) error { return c.SaveSnapshot(ctx, w) }
+	check := func(r io.ReaderAt, size int64) (err error) {
+		if _, s, err = readSnapshot(r, size, to, true); err != nil {
+			err = fmt.Errorf("the saved backup is damaged; save again: %w", err)
+		}
+		return err
+	}
+	pipe, done, err := a.openPipe(to)
+	if err != nil {
+		return nil, err
+	}
+	if pipe != nil {
+		err = errors.Join(writePipe(pipe, write, check), done())
+		return s, err
+	}
+	p, name, err := a.placeFor(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	if err = p.Put(ctx, name, write, check); errors.Is(err, fs.ErrExist) {
+		err = fmt.Errorf("%s exists, and no backup is replaced: give another name", to)
+	}
+	return s, err
+}
+
+// placeFor returns where a new backup goes, and its name there.
+func (a commands) placeFor(ctx context.Context, file string) (p place.Place, name string, err error) {
+	bucket, err := place.IsBucket(file)
+	if err != nil {
+		return nil, "", cli.WrongUse(err)
+	}
+	at, name := place.Split(file)
+	info, err := os.Stat(file)
+	folder := name == "" || strings.HasSuffix(file, "/") || err == nil && info.IsDir()
+	if bucket && !folder && !strings.HasSuffix(name, backup.Suffix) {
+		// An object named like a prefix that has backups could not be read again: its URL means the newest of those.
+		if p, err := place.At(file, a.Env); err == nil {
+			files, _ := p.List(ctx) // Put reports a store that refuses.
+			folder = len(files) > 0
+		}
+	}
+	if folder {
+		return nil, "", fmt.Errorf("%s names no file: give one, such as %s", file, place.Join(file, "manual.backup"))
+	}
+	p, err = place.At(at, a.Env)
+	return p, name, err
 }

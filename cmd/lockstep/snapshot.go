@@ -6,15 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
@@ -24,8 +20,9 @@ func (a commands) operatorSnapshot() *cobra.Command {
 it on any machines with a threshold of the key shares that were valid when it was taken. It is useless without
 them, so keep both, in separate places.
 
-Commands that read a FILE also accept s3://BUCKET/PREFIX/FILE, with the endpoint and credentials in the
-standard AWS variables. Given a directory or s3://BUCKET/PREFIX, they use the newest scheduled backup in it.`,
+A FILE may be a pipe, - for standard input or output, or s3://BUCKET/PREFIX/FILE, with the endpoint and
+credentials in the standard AWS variables. Given a directory or s3://BUCKET/PREFIX, the commands that read use
+the newest scheduled backup in it. If several clusters or histories compete there, they name the newest of each.`,
 		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotRelease())
 }
 
@@ -72,57 +69,34 @@ func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*backup.
 		Verified: verify}, nil
 }
 
-// openSnapshot finds a backup and reads it.
-func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (*backup.File, *snapshotAnswer, func() error, error) {
-	p, name, whole, err := a.findSnapshot(ctx, at)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	c, err := p.Open(ctx, name)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	b, s, err := readSnapshot(c, c.Size(), whole, verify)
-	if err != nil {
-		return nil, nil, nil, errors.Join(err, c.Close())
-	}
-	return b, s, c.Close, nil
-}
-
 func (a commands) snapshotSave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "save FILE", Short: "Save the whole state of the cluster in a file, and verify it", Args: cli.Exactly("FILE"),
 		Long: `Saves every key, policy, identity and setting as of the start of the command, while the cluster keeps serving.
-The file gets its final name only after it has been verified. An existing file is never replaced.`,
-		Example: "  lockstep operator snapshot save lockstep-2026-12-01.backup",
+The file gets its final name only after it has been verified. An existing file is never replaced.
+
+FILE may be s3://BUCKET/PREFIX/FILE or a pipe. With - the backup goes to standard output once it is verified,
+and the summary to standard error.`,
+		Example: `  lockstep operator snapshot save lockstep-2026-12-01.backup
+  lockstep operator snapshot save s3://backups/prod/before-upgrade.backup
+  lockstep operator snapshot save - | ssh vault 'cat > lockstep.backup'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Connect()
 			if err != nil {
 				return err
 			}
-			s, err := save(cmd.Context(), c, args[0])
+			summary := *a.App
+			if a.toStandardOutput(args[0]) {
+				summary.Out = a.Err
+			}
+			s, err := a.save(cmd.Context(), c, args[0])
 			if err != nil {
 				return err
 			}
-			return a.Print(s, s.rows)
+			return summary.Print(s, s.rows)
 		},
 	}
 	return cli.Calls(cmd, "SaveSnapshot")
-}
-
-// save writes a backup, which has its name once it was verified.
-func save(ctx context.Context, c *client.Client, file string) (s *snapshotAnswer, err error) {
-	err = place.Directory{Path: filepath.Dir(file)}.Put(ctx, filepath.Base(file), func(w io.Writer) error { return c.SaveSnapshot(ctx, w) },
-		func(r io.ReaderAt, size int64) (err error) {
-			if _, s, err = readSnapshot(r, size, file, true); err != nil {
-				err = fmt.Errorf("the saved backup is damaged; save again: %w", err)
-			}
-			return err
-		})
-	if errors.Is(err, fs.ErrExist) {
-		err = fmt.Errorf("%s exists, and no backup is replaced: give another name", file)
-	}
-	return s, err
 }
 
 func (a commands) snapshotInspect() *cobra.Command {

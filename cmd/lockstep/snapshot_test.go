@@ -132,7 +132,7 @@ func TestNewestSnapshot(t *testing.T) {
 			}
 		}
 	}
-	newest := backup.Name{Cluster: strings.Repeat("a", 32), Epoch: 2, Made: time.Unix(0, 0), Node: "a"}
+	newest := backup.Name{Cluster: strings.Repeat("a", 32), Epoch: 2, Made: time.Unix(1e9+1, 0), Node: "a"}
 	put(newest, raw)
 	put(backup.Name{Cluster: newest.Cluster, Epoch: 1, Made: time.Unix(1e9, 0), Node: "a"}, []byte("before a restore"))
 	for _, at := range []string{dir, at, at + "/", at + "/" + newest.String()} {

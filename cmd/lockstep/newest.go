@@ -1,0 +1,128 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/backup"
+	"github.com/lockstep-kms/lockstep/backup/place"
+)
+
+var errNoScheduled = errors.New("has no backup that a node made by schedule")
+
+// compared is how many of a history's last backups are opened to find the one with the latest state.
+const compared = 16
+
+// history is the scheduled backups of one cluster in one epoch, the latest date first.
+type history []backup.Name
+
+// last returns the latest backup that is not dated in the future, if there is one, and else the earliest.
+func (h history) last(now time.Time) backup.Name {
+	if i := slices.IndexFunc(h, func(n backup.Name) bool { return !n.Future(now) }); i >= 0 {
+		return h[i]
+	}
+	return h[len(h)-1]
+}
+
+// follows reports whether h took over from another history of its cluster: it is a later epoch, and the other made no
+// backup after h began. Otherwise both ran at the same time, as a rehearsal does beside production.
+func (h history) follows(other history, now time.Time) bool {
+	first := h[len(h)-1]
+	began := first.Made
+	if at := first.Began(); !at.IsZero() && at.Before(began) {
+		began = at
+	}
+	return first.Epoch > other[0].Epoch && !first.Future(now) && !other.last(now).Made.After(began)
+}
+
+// newest returns the backup with the latest state. Dates come from clocks, which may have been wrong, so the index in
+// the manifest decides. A last backup that cannot be read is returned all the same, so that its damage is reported.
+func (h history) newest(ctx context.Context, p place.Place, now time.Time) backup.Name {
+	newest := h.last(now)
+	best, err := manifestIn(ctx, p, newest)
+	if err != nil {
+		return newest
+	}
+	at := slices.Index(h, newest)
+	for _, n := range slices.Concat(h[at+1:min(len(h), at+compared)], h[:min(at, compared)]) {
+		if m, err := manifestIn(ctx, p, n); err == nil && m.Epoch == best.Epoch && m.Index > best.Index {
+			newest, best = n, m
+		}
+	}
+	return newest
+}
+
+// historiesIn returns the histories that have scheduled backups among files, the highest epoch of a cluster first.
+func historiesIn(files []place.File) (all []history) {
+	var names []backup.Name
+	for _, f := range files {
+		if n, ok := backup.ParseName(f.Name); ok {
+			names = append(names, n)
+		}
+	}
+	slices.SortFunc(names, func(a, b backup.Name) int { return b.Compare(a) })
+	for _, n := range names {
+		if len(all) == 0 || !all[len(all)-1][0].Same(n) {
+			all = append(all, nil)
+		}
+		all[len(all)-1] = append(all[len(all)-1], n)
+	}
+	return all
+}
+
+// newestIn returns the newest scheduled backup in a place, and notes on what it passed over. Where clusters or
+// histories compete it chooses none.
+func newestIn(ctx context.Context, p place.Place, at string, now time.Time) (n backup.Name, notes []string, err error) {
+	files, err := p.List(ctx)
+	if err != nil {
+		return n, nil, err
+	}
+	all := historiesIn(files)
+	if len(all) == 0 {
+		return n, nil, fmt.Errorf("%s %w: name the file", at, errNoScheduled)
+	}
+	var rivals []string
+	var latest history // of the cluster that h belongs to
+	for _, h := range all {
+		if latest == nil || latest[0].Cluster != h[0].Cluster {
+			latest = h
+		}
+		if !latest.follows(h, now) {
+			n = h.newest(ctx, p, now)
+			rivals = append(rivals, place.Join(at, n.String()))
+		}
+	}
+	if len(rivals) > 1 {
+		whose := "several histories of one cluster that ran at the same time, as after a rehearsal"
+		if all[0][0].Cluster != all[len(all)-1][0].Cluster {
+			whose = "several clusters"
+		}
+		return n, nil, fmt.Errorf("%s has backups of %s: name the one you mean. The newest of each: %s",
+			at, whose, strings.Join(rivals, ", "))
+	}
+	if latest[0] != n {
+		notes = append(notes, "Passed over, because it has a later date but no later state:\n  "+latest[0].String())
+	}
+	if len(all) > 1 {
+		before := all[1].last(now)
+		notes = append(notes, "Passed over, because it is from before a restore or recovery:\n  "+before.String())
+	}
+	return n, notes, nil
+}
+
+func manifestIn(ctx context.Context, p place.Place, n backup.Name) (*backup.Manifest, error) {
+	c, err := p.Open(ctx, n.String())
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	f, err := backup.Open(c, c.Size())
+	if err != nil {
+		return nil, err
+	}
+	return &f.Manifest, nil
+}

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"runtime"
+	"strings"
+
+	"golang.org/x/term"
+
+	"github.com/lockstep-kms/lockstep/backup"
+	"github.com/lockstep-kms/lockstep/backup/place"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+)
+
+// maxPiped bounds a backup in a pipe, so that an endless stream does not fill the disk or the memory.
+const maxPiped = 8 << 30
+
+// spool holds a backup that passes through a pipe. A backup's manifest is at its end, so it cannot be read as a stream.
+type spool struct {
+	file   *os.File // nil without a temporary directory, as in the container image
+	memory []byte
+	size   int64
+}
+
+func newSpool() *spool {
+	f, err := os.CreateTemp("", "lockstep-backup-*")
+	if err != nil {
+		return &spool{}
+	}
+	_ = os.Remove(f.Name()) // A killed process leaves no copy. Windows refuses this, and Close removes the file there.
+	return &spool{file: f}
+}
+
+func (s *spool) Write(p []byte) (int, error) {
+	if s.size += int64(len(p)); s.size > maxPiped {
+		return 0, fmt.Errorf("a backup of more than %d GiB cannot go through a pipe: use a file", maxPiped>>30)
+	}
+	if s.file == nil {
+		s.memory = append(s.memory, p...)
+		return len(p), nil
+	}
+	n, err := s.file.Write(p)
+	if err != nil {
+		err = fmt.Errorf("a backup in a pipe needs room in the temporary directory (TMPDIR): %w", err)
+	}
+	return n, err
+}
+
+func (s *spool) ReadAt(p []byte, off int64) (int, error) {
+	if s.file == nil {
+		return bytes.NewReader(s.memory).ReadAt(p, off)
+	}
+	return s.file.ReadAt(p, off)
+}
+
+func (s *spool) Size() int64 { return s.size }
+
+func (s *spool) Close() error {
+	if s.file == nil {
+		return nil
+	}
+	err := s.file.Close()
+	if runtime.GOOS == "windows" {
+		err = errors.Join(err, os.Remove(s.file.Name()))
+	}
+	return err
+}
+
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// namesStream reports whether path is "-" or another name of the stream, such as /dev/stdout.
+func namesStream(path string, stream any) bool {
+	f, ok := stream.(*os.File)
+	if path == "-" || !ok {
+		return path == "-"
+	}
+	named, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	open, err := f.Stat()
+	return err == nil && os.SameFile(named, open)
+}
+
+// readPipe reads a backup from a stream to its end. It stops early at what does not begin as a backup.
+func readPipe(r io.Reader, name string) (place.Content, error) {
+	if isTerminal(r) {
+		return nil, cli.Misuse("%s is a terminal: name a backup, or pipe one in", name)
+	}
+	s := newSpool()
+	_, err := io.CopyN(s, r, 4096)
+	if err == nil && backup.Begins(s) {
+		_, err = io.Copy(s, r)
+	}
+	if err != nil && err != io.EOF {
+		return nil, errors.Join(fmt.Errorf("%s: %w", name, err), s.Close())
+	}
+	return s, nil
+}
+
+// readStandardInput reads a backup from standard input. Shares and answers then come from the controlling terminal.
+func (a commands) readStandardInput() (place.Content, error) {
+	in := a.In
+	c, err := readPipe(in, "standard input")
+	if err != nil {
+		return nil, err
+	}
+	a.In = usedInput{}
+	if in == io.Reader(os.Stdin) {
+		name := "/dev/tty"
+		if runtime.GOOS == "windows" {
+			name = "CONIN$"
+		}
+		if terminal, err := os.OpenFile(name, os.O_RDWR, 0); err == nil {
+			a.In = terminal
+		}
+	}
+	return c, nil
+}
+
+// usedInput stands for a standard input that carried a backup.
+type usedInput struct{}
+
+func (usedInput) Read([]byte) (int, error) {
+	return 0, cli.Misuse("standard input carries the backup, and there is no terminal to ask at: " +
+		"give the shares as arguments, or the backup as <(COMMAND)")
+}
+
+// toStandardOutput reports whether a backup saved to path goes to standard output. A file with content does not count,
+// because with 'save FILE >> FILE' the backup would be appended to an older one.
+func (a commands) toStandardOutput(path string) bool {
+	info, err := os.Stat(path)
+	return path == "-" || namesStream(path, a.Out) && err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
+}
+
+// openPipe opens the stream that path names for writing. It returns nil if path is an ordinary file's name.
+func (a commands) openPipe(path string) (w io.Writer, done func() error, err error) {
+	if a.toStandardOutput(path) {
+		if isTerminal(a.Out) {
+			return nil, nil, cli.Misuse("a backup is not written to a terminal: name a file, or redirect the output")
+		}
+		return a.Out, func() error { return nil }, nil
+	}
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil, nil, nil
+	case info.Mode()&fs.ModeDevice != 0:
+		return nil, nil, cli.Misuse("%s is a terminal or another device: name a file, a pipe or a bucket", path)
+	case info.Mode()&fs.ModeNamedPipe != 0, strings.HasPrefix(path, "/dev/fd/") && !info.IsDir() && info.Size() == 0:
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		if err != nil {
+			return nil, nil, err
+		}
+		return f, f.Close, nil
+	}
+	return nil, nil, nil
+}
+
+// writePipe is place.Place.Put for a stream. Nothing reaches the stream before check has passed.
+func writePipe(w io.Writer, write func(io.Writer) error, check func(io.ReaderAt, int64) error) error {
+	s := newSpool()
+	defer s.Close()
+	if err := write(s); err != nil {
+		return err
+	}
+	if err := check(s, s.size); err != nil {
+		return err
+	}
+	if _, err := io.Copy(w, io.NewSectionReader(s, 0, s.size)); err != nil {
+		return err
+	}
+	if f, ok := w.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return f.Sync()
+		}
+	}
+	return nil
+}
