@@ -265,6 +265,11 @@ var (
 		Name: "RestoreSnapshot", Action: "lockstep:RestoreSnapshot", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
 	OpReleaseRestored = op[Empty, Empty](Operation{
 		Name: "ReleaseRestored", Action: "lockstep:ReleaseRestored", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
+	OpResetKeyPolicy = op[ResetKeyPolicyRequest, ResetKeyPolicyAnswer](Operation{
+		Name: "ResetKeyPolicy", Action: "lockstep:ResetKeyPolicy", Source: sourceLockstep, Resource: ResourceCluster,
+		Mutates: true, Revokes: true})
+	OpListLockedKeys = op[ListLockedKeysRequest, ListLockedKeysAnswer](Operation{
+		Name: "ListLockedKeys", Action: "lockstep:ListLockedKeys", Source: sourceLockstep, Resource: ResourceCluster})
 	OpSeal = op[SealRequest, SealAnswer](Operation{
 		Name: "Seal", Action: "lockstep:Seal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 )
@@ -288,6 +293,7 @@ var keyOperations = []*Operation{
 	OpGetSetting, OpPutSetting, OpLookupEvents, OpGetAuditCheckpoint, OpReadMembers, OpAllowMember, OpRemoveMember,
 	OpPromoteMember, OpDemoteMember, OpTransferLeadership,
 	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
+	OpResetKeyPolicy, OpListLockedKeys,
 	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,
 }
 

@@ -28,6 +28,7 @@ import (
 	"github.com/lockstep-kms/lockstep/metrics"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/collect"
 	"github.com/lockstep-kms/lockstep/server/disk"
 	"github.com/lockstep-kms/lockstep/server/replica"
 	"github.com/lockstep-kms/lockstep/server/snapshots"
@@ -51,6 +52,7 @@ type node struct {
 	transport  *transport.Transport
 	unsealer   *seal.Unsealer
 	relay      *seal.Relay
+	collector  *collect.Collector
 	audit      *audit.Log
 	events     *events
 	service    *service.Service
@@ -498,6 +500,7 @@ func (n *node) sealMember(ctx context.Context, name string) error {
 func (n *node) sealLocal(ctx context.Context, by string) {
 	n.relay.Drop()
 	n.sealing.add(n.unsealer.Close)
+	defer n.collector.Wipe("the node was sealed")
 	defer n.lockBarrier()()
 	if n.catalog.Sealed() {
 		return

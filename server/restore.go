@@ -16,6 +16,7 @@ const eventRestore = "RestoreCluster"
 func (n *node) replaced() {
 	n.relay.Drop()
 	n.sealing.add(n.unsealer.Close)
+	defer n.collector.Wipe("the cluster was restored")
 	defer n.lockBarrier()()
 	n.catalog.Seal()
 	n.anchors.Forget()

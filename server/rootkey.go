@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 )
 
@@ -29,6 +30,10 @@ func (n *node) rootAccessKey(ctx context.Context, given []kms.SensitiveString) (
 	if len(given) > seal.MaxShares {
 		return nil, kms.Errorf(kms.CodeValidation, "A set has at most %d key shares.", seal.MaxShares)
 	}
+	given, spend, err := n.redeem(ctx, given, ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID))
+	if err != nil {
+		return nil, err
+	}
 	shares := make([]string, len(given))
 	for i, s := range given {
 		shares[i] = string(s)
@@ -38,5 +43,6 @@ func (n *node) rootAccessKey(ctx context.Context, given []kms.SensitiveString) (
 		return nil, kmsError(err)
 	}
 	defer sec.Wipe()
+	spend()
 	return &sys.RootAccessKeyAnswer{AccessKeyID: id, SecretAccessKey: kms.SensitiveString(sec)}, nil
 }

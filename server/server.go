@@ -148,7 +148,9 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		now = seams.Clock.Wall
 	}
 	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
+	s.openCollector()
 	svc := service.New(gate.Config{Watch: watch, Catalog: n.catalog, Replica: replicaOf{n.replica}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
+		ProviderAt: cfg.AutoUnseal, Collector: n.collector,
 		Backoff: limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}), OIDC: oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")}), LoopbackIssuers: cfg.Dev,
 		Quota:     limit.NewQuota(limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}),
 		Partition: cfg.Partition, Regions: cfg.Regions, Node: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})

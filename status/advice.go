@@ -21,6 +21,11 @@ var Advice = map[string]string{
 	"deletion":         "if the key is still needed: 'lockstep key cancel-deletion {}'",
 	"unreadable":       "keep every data directory, and look for the records in the node's log",
 
+	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
+		"'lockstep operator reset-key-policy KEY'",
+	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +
+		"'lockstep key put-policy'",
+
 	"shares": "ask the holders whether they have their shares: 'lockstep operator unseal' says of a share whether it is right, and changes nothing on a node that is unsealed. " +
 		"While a threshold is there, 'lockstep operator rekey' replaces those that are lost",
 	"rekey":        "have the holders prove their shares: 'lockstep operator rekey prove'; or drop the new shares, and the present ones stay valid: 'lockstep operator rekey cancel'",

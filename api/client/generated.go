@@ -454,6 +454,16 @@ func (c *Client) ReleaseRestored(ctx context.Context, opts ...Option) error {
 	return c.call(ctx, c.routes["ReleaseRestored"][0], nil, new(kms.Empty), opts)
 }
 
+// ResetKeyPolicy gives a key of any account its default policy, with a threshold of the key shares.
+func (c *Client) ResetKeyPolicy(ctx context.Context, r *kms.ResetKeyPolicyRequest, opts ...Option) (*kms.ResetKeyPolicyAnswer, error) {
+	return do[kms.ResetKeyPolicyAnswer](ctx, c, c.routes["ResetKeyPolicy"][0], r, opts)
+}
+
+// ListLockedKeys returns one page of the keys whose policy nobody can change.
+func (c *Client) ListLockedKeys(ctx context.Context, r *kms.ListLockedKeysRequest, opts ...Option) (*kms.ListLockedKeysAnswer, error) {
+	return do[kms.ListLockedKeysAnswer](ctx, c, c.routes["ListLockedKeys"][0], r, opts)
+}
+
 // Seal seals the first address's node, or every node of the cluster.
 func (c *Client) Seal(ctx context.Context, r *kms.SealRequest, opts ...Option) (*kms.SealAnswer, error) {
 	return do[kms.SealAnswer](ctx, c, c.routes["Seal"][0], r, opts)

@@ -39,6 +39,9 @@ const (
 	RouteUnseal  = wire.Unseal
 	RouteCancel  = wire.CancelUnseal
 	RouteRootKey = wire.NewRootKey
+
+	RouteCollect       = wire.Collect
+	RouteCancelCollect = wire.CancelCollect
 )
 
 // Caller is who sent a request, as far as a door without identities can know.
@@ -53,6 +56,7 @@ type Caller struct {
 
 // Node is what the door needs of a node. Errors are *kms.Error. Methods are called concurrently.
 type Node interface {
+	Collector
 	// Health says what the node can do now. It answers at once, from memory.
 	Health() Health
 	// SealStatus says how far unsealing is. It answers at once, from memory.
@@ -124,6 +128,9 @@ func (d *Door) Mount(r *mux.Router) {
 		wire.Unseal:       d.unseal,
 		wire.CancelUnseal: d.cancel,
 		wire.NewRootKey:   d.rootKey,
+
+		wire.Collect:       d.collect,
+		wire.CancelCollect: d.cancelCollect,
 	} {
 		rt := wire.SystemRoute(name)
 		if paths[rt.Path] == nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 // Route is one method and path of the REST door.
@@ -168,6 +169,10 @@ func clusterRoutes() []Route {
 		of(kms.OpStageSnapshot, "POST", "/v1/sys/snapshot/stage", "Brings a part of a backup to the cluster, to be restored."),
 		of(kms.OpRestoreSnapshot, "POST", "/v1/sys/snapshot/restore", "Puts a staged backup in the place of the cluster's state, and seals all nodes."),
 		of(kms.OpReleaseRestored, "POST", "/v1/sys/snapshot/release", "Lets rotations and deletions go on that were due in a restored state."),
+		of(kms.OpResetKeyPolicy, "POST", "/v1/sys/reset-key-policy",
+			"Gives a key of any account its default policy, with a threshold of the key shares."),
+		of(kms.OpListLockedKeys, "GET", "/v1/sys/locked-keys", "Lists the keys whose policy nobody can change.",
+			"Returns one page of the keys whose policy nobody can change."),
 		of(kms.OpSeal, "POST", "/v1/sys/seal", "Seals this node, or every node.", "Seals the first address's node, or every node of the cluster."),
 	}
 }
@@ -182,6 +187,9 @@ const (
 	NewRootKey   = "CreateRootAccessKey"
 	OpenAPI      = "OpenAPI"
 	Metrics      = "Metrics"
+
+	Collect       = "CollectKeyShares"
+	CancelCollect = "CancelCollect"
 )
 
 // SystemRoutes are the routes that are no operation: they work on a sealed node and need no identity.
@@ -193,6 +201,10 @@ func SystemRoutes() []Route {
 		system[UnsealRequest, UnsealAnswer](Unseal, "POST", "/v1/sys/unseal", "Submits one key share."),
 		system[CancelUnsealRequest, SealStatus](CancelUnseal, "DELETE", "/v1/sys/unseal", "Forgets the shares of an attempt."),
 		system[RootAccessKeyRequest, RootAccessKeyAnswer](NewRootKey, "POST", "/v1/sys/root-access-key", "Makes a new access key of the operator account's root with a threshold of the key shares, in the place of all that it had."),
+		system[ceremony.CollectRequest, ceremony.CollectAnswer](Collect, "POST", "/v1/sys/collect",
+			"Submits a holder's key share for one ceremony; at the threshold it answers a ticket for that ceremony."),
+		system[ceremony.CancelCollectRequest, ceremony.Collection](CancelCollect, "POST", "/v1/sys/collect/cancel",
+			"Wipes the key shares that were collected for a ceremony."),
 		system[none, none](OpenAPI, "GET", "/v1/openapi.json", "This document."),
 		text(system[none, none](Metrics, "GET", "/metrics", "The node's metrics in the form that the scraper asks for, to who shows the metrics_token of its configuration; a development node asks for none.")),
 	}

@@ -51,6 +51,7 @@ func autoUnsealRows(w io.Writer, s *ceremony.AutoUnsealAnswer) {
 }
 
 func (a commands) autoUnsealAdd() *cobra.Command {
+	g := &collecting{commands: a}
 	cmd := &cobra.Command{
 		Use: "add [SHARE...]", Short: "Enable auto-unseal with the provider configured on the first node", Args: someShares,
 		Long: `Enables auto-unseal with the provider (auto_unseal) of the node at the first address. This requires a
@@ -63,18 +64,14 @@ users of this machine can see while the command runs.`,
 			if err != nil {
 				return err
 			}
-			now, err := c.SealStatus(cmd.Context())
-			if err != nil {
-				return err
-			}
-			r := ceremony.AddAutoUnsealRequest{}
-			if r.KeyShares, err = a.keyShares(args, now.Threshold); err != nil {
+			r, q := ceremony.AddAutoUnsealRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindAutoUnsealAdd}
+			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
 				return err
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).AddAutoUnseal, &r, autoUnsealRows)
 		},
 	}
-	return cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus")
+	return g.flags(cli.Calls(a.WriteFlags(cmd), "AddAutoUnseal", "SealStatus"))
 }
 
 func (a commands) autoUnsealRemove() *cobra.Command {

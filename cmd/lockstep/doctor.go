@@ -24,8 +24,8 @@ func (a commands) doctor() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems and suggest fixes", Args: cobra.NoArgs,
 		Long: `Checks a running cluster: sealed and missing nodes, clock skew, lag, diverged state, certificates, free space,
-the audit trail, key shares, backups, versions and levels, voters and fault tolerance. It suggests a fix for
-each problem, and lists the checks that your identity has no access to.
+the audit trail, key shares, backups, versions and levels, voters and fault tolerance. It names keys that
+nobody can manage. It suggests a fix for each problem, and lists the checks that your identity has no access to.
 
 With --data-dir it checks a stopped node's data directory instead. With --config it also checks that node's
 certificates and audit files, including rotated ones. It changes nothing.
@@ -52,7 +52,8 @@ Exit status 1 if it finds a problem.`,
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
 	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
-	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents", "RekeyStatus", "GetAutoUnseal"))
+	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents", "RekeyStatus", "GetAutoUnseal",
+		"ListLockedKeys"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, config, token string) (*statuscmd.Diagnosis, error) {

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +28,8 @@ func (a commands) operator() *cobra.Command {
 seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
-		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(), statuscmd.Report(a.App), a.operatorSnapshot(), a.operatorRootKey(), a.operatorFsck(), a.operatorRecover()))
+		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(), statuscmd.Report(a.App), a.operatorSnapshot(), a.operatorRootKey(),
+		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(), a.operatorFsck(), a.operatorRecover()))
 }
 
 func (a commands) operatorUnseal() *cobra.Command {
@@ -152,8 +151,8 @@ func stillSealed(ctx context.Context, c *client.Client) []string {
 
 // shares returns the shares to submit, at least one and each once.
 func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
-	if len(args) == 1 {
-		return []kms.SensitiveString{kms.SensitiveString(args[0])}, nil
+	if len(args) > 0 {
+		return sharesIn(strings.Join(args, "\n"))
 	}
 	var raw []byte
 	var err error
@@ -173,11 +172,15 @@ func (a commands) shares(args []string) ([]kms.SensitiveString, error) {
 		return nil, fmt.Errorf("standard input %w", err)
 	}
 	defer clear(shares)
-	var all []kms.SensitiveString
-	for part := range bytes.FieldsFuncSeq(shares, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if line := string(bytes.TrimSpace(part)); line != "" && !slices.Contains(all, kms.SensitiveString(line)) {
-			all = append(all, kms.SensitiveString(line))
-		}
+	return sharesIn(string(shares))
+}
+
+func sharesIn(given string) (all []kms.SensitiveString, err error) {
+	if strings.Contains(given, "-----BEGIN AGE ENCRYPTED FILE-----") {
+		return nil, errors.New("this share is still encrypted: 'age --decrypt --identity KEY FILE' prints it")
+	}
+	for _, share := range cli.SplitShares(given) {
+		all = append(all, kms.SensitiveString(share))
 	}
 	if len(all) == 0 {
 		return nil, cli.Misuse("no share was given")

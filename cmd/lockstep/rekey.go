@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ import (
 )
 
 func (a commands) operatorRekey() *cobra.Command {
-	r := ceremony.RekeyRequest{}
+	r, g := ceremony.RekeyRequest{}, &collecting{commands: a}
 	cmd := &cobra.Command{
 		Use: "rekey [SHARE...]", Short: "Start replacing the key shares", Args: someShares,
 		Long: `Generates new key shares, a new root key and a new keyring key. It needs a threshold of the current shares,
@@ -46,11 +47,9 @@ everything written later.`,
 				return err
 			}
 			oneForEach(cmd, &r.Shares, r.Recipients)
-			now, err := c.SealStatus(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if r.KeyShares, err = a.keyShares(args, now.Threshold); err != nil {
+			q := ceremony.CollectRequest{Ceremony: ceremony.KindRekey,
+				Shares: r.Shares, Threshold: r.Threshold, SharesOnly: r.SharesOnly, Recipients: r.Recipients}
+			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
 				return err
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Rekey, &r, func(w io.Writer, answer *ceremony.RekeyAnswer) {
@@ -71,7 +70,7 @@ everything written later.`,
 	f.StringArrayVar(&r.Recipients, "recipient", nil, recipientHelp)
 	f.BoolVar(&r.SharesOnly, "shares-only", false, "keep the root key and the keyring")
 	cmd.AddCommand(a.rekeyStatus(), a.rekeyProve(), a.rekeyFinish(), a.rekeyCancel())
-	return cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus")
+	return g.flags(cli.Calls(a.WriteFlags(cmd), "Rekey", "SealStatus"))
 }
 
 // ageFile is a file of age in its text form: nothing else is printed as it is.
@@ -103,11 +102,7 @@ var someShares = cli.Between(0, 32)
 // keyShares returns the shares of a ceremony. From a terminal it asks for as many as are needed.
 func (a commands) keyShares(args []string, need int) ([]kms.SensitiveString, error) {
 	if len(args) > 0 {
-		all := make([]kms.SensitiveString, len(args))
-		for i, s := range args {
-			all[i] = kms.SensitiveString(s)
-		}
-		return all, nil
+		return a.shares(args)
 	}
 	var all []kms.SensitiveString
 	for {
@@ -118,7 +113,11 @@ func (a commands) keyShares(args []string, need int) ([]kms.SensitiveString, err
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, given...)
+		for _, share := range given {
+			if !slices.Contains(all, share) {
+				all = append(all, share)
+			}
+		}
 		if _, ok := a.terminal(); !ok || len(all) >= need {
 			return all, nil
 		}
@@ -136,6 +135,12 @@ func rekeyRows(w io.Writer, s *ceremony.RekeyStatusAnswer) {
 	if o := s.OldKeys; o != nil {
 		cli.Row(w, "OLD KEYS", fmt.Sprintf("stay until %s; %d of %d records are still to be sealed anew", o.Until.Format(time.RFC3339), o.Records, o.Of))
 	}
+	defer func() {
+		for _, c := range s.Collections {
+			fmt.Fprint(w, "\nShares are being collected:\n")
+			collectionRows(w, &c)
+		}
+	}()
 	p := s.Pending
 	if p == nil {
 		cli.Row(w, "REKEY", "none is under way")
@@ -206,6 +211,7 @@ The share is read in the same way as for 'lockstep operator rekey', and is not s
 
 func (a commands) rekeyFinish() *cobra.Command {
 	var yes bool
+	g := &collecting{commands: a, yes: &yes}
 	cmd := &cobra.Command{
 		Use: "finish [SHARE...]", Short: "Activate the new key shares and invalidate the old ones", Args: someShares,
 		Long: `Activates the new key shares and invalidates the old ones. It needs a threshold of the new shares, read in the
@@ -222,20 +228,21 @@ keep such copies.`,
 			}
 			q := &ceremony.KeySharesRequest{}
 			f, asks := a.terminal()
-			need := 1
-			if asks {
+			finish := ceremony.CollectRequest{Ceremony: ceremony.KindRekeyFinish}
+			q.KeyShares, err = g.shares(cmd.Context(), c, args, finish, func() (int, error) {
+				if !asks {
+					return 1, nil
+				}
 				s, err := c.RekeyStatus(cmd.Context())
-				if err != nil {
-					return err
+				if err != nil || s.Pending == nil {
+					return 1, err
 				}
-				if s.Pending != nil {
-					need = s.Pending.Threshold
-				}
-			}
-			if q.KeyShares, err = a.keyShares(args, need); err != nil {
+				return s.Pending.Threshold, nil
+			})
+			if err != nil {
 				return err
 			}
-			if asks && !yes {
+			if asks && !yes && !g.collect { // With --collect each holder was warned before agreeing.
 				s, err := c.RekeyProve(cmd.Context(), q)
 				if err != nil {
 					return err
@@ -259,7 +266,7 @@ keep such copies.`,
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	return cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus")
+	return g.flags(cli.Calls(a.WriteFlags(cmd), "RekeyFinish", "RekeyProve", "RekeyStatus"))
 }
 
 // finishWithout has a person at a terminal agree to go on without shares that nobody has proven.
@@ -280,7 +287,7 @@ func (a commands) finishWithout(f *os.File, p *ceremony.PendingRekey) error {
 
 func (a commands) rekeyCancel() *cobra.Command {
 	return cli.Command(a.App, &cobra.Command{Use: "cancel", Short: "Discard the new key shares; the current ones stay valid",
-		Long:    "Discards the pending key shares. The current ones stay valid.",
+		Long:    "Discards the pending key shares, and wipes those that were collected to begin or\nfinish a rekey. The current ones stay valid.",
 		Example: "  lockstep operator rekey cancel"},
 		cli.Answerless(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) error {
 			return c.RekeyCancel(ctx, opts...)

@@ -8,9 +8,11 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) operatorRootKey() *cobra.Command {
+	g := &collecting{commands: a}
 	cmd := &cobra.Command{
 		Use: "root-access-key [SHARE...]", Short: "Replace the operator account's lost root access key", Args: someShares,
 		Long: `Makes a new access key of the operator account's root with a threshold of the key shares, and no other
@@ -25,12 +27,8 @@ this machine can see while the command runs. The access key is printed this once
 			if err != nil {
 				return err
 			}
-			now, err := c.SealStatus(cmd.Context())
-			if err != nil {
-				return err
-			}
-			r := client.RootAccessKeyRequest{}
-			if r.KeyShares, err = a.keyShares(args, now.Threshold); err != nil {
+			r, q := client.RootAccessKeyRequest{}, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey}
+			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
 				return err
 			}
 			answer, err := c.CreateRootAccessKey(cmd.Context(), r)
@@ -43,5 +41,5 @@ this machine can see while the command runs. The access key is printed this once
 			})
 		},
 	}
-	return cli.Calls(cmd, "CreateRootAccessKey", "SealStatus")
+	return g.flags(cli.Calls(cmd, "CreateRootAccessKey", "SealStatus"))
 }

@@ -36,6 +36,8 @@ type (
 		Shares    int           `json:"shares"`
 		Pending   *PendingRekey `json:"pending,omitempty"`  // nil: no rekey is under way
 		OldKeys   *OldKeys      `json:"old_keys,omitempty"` // nil: there are no keys that a rekey has replaced
+
+		Collections []Collection `json:"collections,omitempty"` // of shares that are to begin or finish a rekey
 	}
 
 	// OldKeys says why keys that a rekey has replaced are still there.

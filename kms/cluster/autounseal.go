@@ -56,23 +56,41 @@ func unsealedBy(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
 	return a
 }
 
+// AutoUnsealTerms returns what holders agree to when this node's provider is added. It refuses a node that has none.
+func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
+	if err := r.View.Allow(level.AutoUnseal); err != nil {
+		return ceremony.Terms{}, err
+	}
+	if r.Provider == nil {
+		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The configuration of this node names no provider "+
+			"that could unseal it: set auto_unseal, or ask a node that has it.")
+	}
+	at := r.ProviderAt
+	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
+		at += " of " + r.Node // The same setting stands for another TPM on every node.
+	}
+	return ceremony.AutoUnsealTerms(at), nil
+}
+
 // addAutoUnseal makes this node's provider keep a key that unseals. The caller needs a threshold of the key shares.
 func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.AutoUnseal); err != nil {
+	terms, err := AutoUnsealTerms(r)
+	if err != nil {
 		return nil, err
 	}
-	if r.Provider == nil {
-		return nil, kms.Errorf(kms.CodeValidation, "The configuration of this node names no provider that could unseal it: set auto_unseal, or ask a node that has it.")
+	shares, err := r.KeyShares(q.KeyShares, terms)
+	if err != nil {
+		return nil, err
 	}
 	present, _, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
 	barrier := r.View.Barrier()
-	if err := barrier.Prove(present, texts(q.KeyShares)); err != nil {
+	if err := barrier.Prove(present, texts(shares)); err != nil {
 		return nil, err
 	}
 	made, err := gate.Once(r, func() (*seal.Wrapper, error) {

@@ -45,7 +45,7 @@ func rekeyUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpRekeyStatus] = gate.Reading(nil, rekeyStatus)
 	all[kms.OpRekeyProve] = gate.Changing(nil, proveShares, replayProve, gate.Fresh, gate.Tells(provenElements))
 	all[kms.OpRekeyFinish] = gate.Changing(nil, finishRekey, gate.Replay(replayed, finished), gate.Fresh, gate.Tells(finishElements))
-	all[kms.OpRekeyCancel] = gate.Changing(nil, cancelRekey, gate.Replay(replayed, gate.Nothing[kms.Rekey]), gate.Fresh, gate.Tells(
+	all[kms.OpRekeyCancel] = gate.Changing(nil, cancelRekey, replayCancel, gate.Fresh, gate.Tells(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 
@@ -88,30 +88,43 @@ func checkRekey(_ *gate.Request, q *ceremony.RekeyRequest) error {
 	return seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: true}.Check()
 }
 
+// mayRekey refuses a rekey that the level does not allow, or beside another one or a restore.
+func mayRekey(r *gate.Request) error {
+	if err := r.View.Allow(level.Rekeying); err != nil {
+		return err
+	}
+	switch pending, err := r.View.Rekey(); {
+	case err != nil:
+		return err
+	case pending != nil:
+		return kms.Errorf(kms.CodeConflict, "The rekey %s is under way since %s: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
+			pending.ID, audit.Stamp(kms.Time(pending.Created)))
+	}
+	if staged := r.View.StagedAt(); staged > r.LogNow()-restorePause.Milliseconds() {
+		return kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. If that was given up, begin the rekey %d minutes later.",
+			audit.Stamp(kms.Time(staged)), int(restorePause.Minutes()))
+	}
+	return nil
+}
+
 // rekey makes a set of shares that is to take over, for callers with a threshold of the present ones.
 func rekey(r *gate.Request, q *ceremony.RekeyRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	if err := r.View.Allow(level.Rekeying); err != nil {
+	terms, err := RekeyTerms(r, q)
+	if err != nil {
 		return nil, err
 	}
-	switch pending, err := r.View.Rekey(); {
-	case err != nil:
+	given, err := r.KeyShares(q.KeyShares, terms)
+	if err != nil {
 		return nil, err
-	case pending != nil:
-		return nil, kms.Errorf(kms.CodeConflict, "The rekey %s is under way since %s: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
-			pending.ID, audit.Stamp(kms.Time(pending.Created)))
-	}
-	if staged := r.View.StagedAt(); staged > r.LogNow()-restorePause.Milliseconds() {
-		return nil, kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. If that was given up, begin the rekey %d minutes later.",
-			audit.Stamp(kms.Time(staged)), int(restorePause.Minutes()))
 	}
 	present, guard, err := r.View.SealConfig()
 	if err != nil {
 		return nil, err
 	}
-	if err := r.View.Barrier().Prove(present, texts(q.KeyShares)); err != nil {
+	if err := r.View.Barrier().Prove(present, texts(given)); err != nil {
 		return nil, err
 	}
 	next, shares, err := r.View.Barrier().Rekey(present, seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: present.Threshold == 1}, q.SharesOnly)
@@ -200,7 +213,11 @@ func pendingRekey(r *gate.Request) (*kms.Rekey, seal.Config, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, seal.Config{}, err
 	}
-	pending, err := r.View.Rekey()
+	return readRekey(r.View)
+}
+
+func readRekey(v *catalog.View) (*kms.Rekey, seal.Config, error) {
+	pending, err := v.Rekey()
 	if err != nil {
 		return nil, seal.Config{}, err
 	}
@@ -215,7 +232,15 @@ func rekeyStatus(r *gate.Request, _ *kms.Empty) (any, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err
 	}
-	return statusOf(r)
+	answer, err := statusOf(r)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range rekeyCollections(r) {
+		c.ID = "" // The right to read is not one to cancel.
+		answer.Collections = append(answer.Collections, c)
+	}
+	return answer, nil
 }
 
 func statusOf(r *gate.Request) (*ceremony.RekeyStatusAnswer, error) {
@@ -296,12 +321,24 @@ func replayProve(r *gate.Request, rs *gate.Records) (any, error) {
 }
 
 func cancelRekey(r *gate.Request, _ *kms.Empty) (*gate.Change, error) {
-	pending, _, err := pendingRekey(r)
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	collected, err := cancelCollections(r)
+	if err != nil {
+		return nil, err
+	}
+	pending, _, err := readRekey(r.View)
+	if collected && kms.CodeOf(err) == kms.CodeNotFound { // The rekey had not begun yet, so there is no record.
+		return &gate.Change{Event: "rekey.cancelled", Answer: &kms.Empty{}}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
 	return endRekey(r, "rekey.cancelled", pending, 0, &kms.Empty{})
 }
+
+func replayCancel(r *gate.Request, _ *gate.Records) (any, error) { return &kms.Empty{}, r.AllowAll() }
 
 // endRekey deletes the record of the ceremony, whose set took over at a log time or never (0). What stays for a week answers a repeated request, and
 // says until when sessions of replaced keys count.
@@ -318,10 +355,14 @@ func finishRekey(r *gate.Request, q *ceremony.KeySharesRequest) (*gate.Change, e
 	if err != nil {
 		return nil, err
 	}
-	if err := prove(pending, next, q.KeyShares); err != nil {
+	shares, err := r.KeyShares(q.KeyShares, ceremony.FinishTerms(described(pending, next)))
+	if err != nil {
 		return nil, err
 	}
-	given, err := gate.Once(r, func() (*handedOver, error) { return handOver(r, pending, next, q.KeyShares) })
+	if err := prove(pending, next, shares); err != nil {
+		return nil, err
+	}
+	given, err := gate.Once(r, func() (*handedOver, error) { return handOver(r, pending, next, shares) })
 	if err != nil {
 		return nil, err
 	}

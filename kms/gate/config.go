@@ -116,6 +116,8 @@ type Config struct {
 	Audit         *audit.Log
 	Trail         Trail             // nil: this node writes its records to no file
 	Provider      provider.Provider // that unseals this node by itself; nil: none
+	ProviderAt    string            // the setting auto_unseal that names it
+	Collector     Collector         // nil: key shares are only taken all at once
 
 	Partition string   // of ARNs; default "aws". The catalog must have the same.
 	Regions   []string // served; the first one is the default; default us-east-1

@@ -109,6 +109,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 		r.noteUse()
 	}
 	r.Release()
+	r.spendShares()
 	if err = s.backOff(ctx, r, err); err != nil {
 		r.logRefusal(err)
 		if r.epoch == 0 {

@@ -88,6 +88,7 @@ type Outcome struct {
 	Doomed    *catalog.Key // a key that was refused because it is to be deleted
 
 	foundOut map[reflect.Type]any // see Once
+	redeemed *redeemed            // see KeyShares
 }
 
 // Once calls find once for the request, however often the request is decided, and returns the same value each time. The type T

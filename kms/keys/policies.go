@@ -19,6 +19,8 @@ func policyUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpGetKeyPolicy] = gate.Reading(nil, getKeyPolicy)
 	all[kms.OpPutKeyPolicy] = gate.Changing(nil, putKeyPolicy, replayPolicy, gate.Asks(ofPutPolicy))
 	all[kms.OpListKeyPolicies] = gate.Reading(checkKeyList("Page1000"), listPolicies)
+	all[kms.OpResetKeyPolicy] = gate.Changing(nil, resetKeyPolicy, gate.Replay(replayedReset, resetAnswer), gate.Fresh)
+	all[kms.OpListLockedKeys] = gate.Reading(nil, listLockedKeys)
 }
 
 func ofPutPolicy(_ *gate.Facts, q *kms.PutKeyPolicyRequest, name string) (policy.Values, bool) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,8 +40,8 @@ pipe in the whole output of 'lockstep operator rekey'.`,
 				given = string(all)
 			}
 			var shares []string
-			for word := range strings.FieldsSeq(given) {
-				if strings.HasPrefix(word, sharePrefix) && !slices.Contains(shares, word) {
+			for _, word := range cli.SplitShares(given) {
+				if strings.HasPrefix(word, sharePrefix) {
 					shares = append(shares, word)
 				}
 			}

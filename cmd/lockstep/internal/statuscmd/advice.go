@@ -48,6 +48,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if hidden := judgeShares(ctx, r, to, time.Now()); hidden != "" {
 		d.Hidden = append(d.Hidden, hidden)
 	}
+	d.Hidden = append(d.Hidden, judgeLockedKeys(ctx, r, to)...)
 	if r.Backup == nil {
 		d.Hidden = append(d.Hidden, "backups: no node makes them by schedule (backup.schedule)")
 	}

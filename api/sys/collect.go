@@ -1,0 +1,33 @@
+package sys
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// Collector is the part of a Node that takes the key shares of a ceremony one by one. A share is all the identity that
+// a holder needs here; the ceremony itself is authorized when it is carried out.
+type Collector interface {
+	// Collect submits shares for one ceremony.
+	Collect(ctx context.Context, who Caller, q *ceremony.CollectRequest) (*ceremony.CollectAnswer, error)
+	// CancelCollect wipes the shares of a collection, and returns what it was.
+	CancelCollect(ctx context.Context, who Caller, id string) (*ceremony.Collection, error)
+}
+
+func (d *Door) collect(w http.ResponseWriter, q *http.Request) {
+	var in ceremony.CollectRequest
+	d.withBody(w, q, wire.Collect, &in, func() (any, error) {
+		return d.node.Collect(door.Context(w, q), d.Caller(w, q), &in)
+	})
+}
+
+func (d *Door) cancelCollect(w http.ResponseWriter, q *http.Request) {
+	var in ceremony.CancelCollectRequest
+	d.withBody(w, q, wire.CancelCollect, &in, func() (any, error) {
+		return d.node.CancelCollect(door.Context(w, q), d.Caller(w, q), in.ID)
+	})
+}

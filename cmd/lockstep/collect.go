@@ -1,0 +1,189 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// collectHelp ends the help of every ceremony.
+const collectHelp = `
+
+With --collect each holder runs the same command with their own share, at any
+node. The last share completes the ceremony, and its holder gets the result.`
+
+// collecting is how a command gets the key shares of its ceremony: all at once, or with --collect one by one.
+type collecting struct {
+	commands
+	collect, preview bool
+	yes              *bool // the command's --yes, if it has one
+	ticket           bool  // the shares were collected
+}
+
+// flags gives a ceremony's command the flags and the help of collecting. Call it after cli.Calls.
+func (g *collecting) flags(cmd *cobra.Command) *cobra.Command {
+	cmd.Long += collectHelp
+	cmd.Flags().BoolVar(&g.collect, "collect", false, "submit your share alone; the last one completes the ceremony")
+	cmd.Flags().BoolVar(&g.preview, "preview", false, "show what --collect would count your share for, and do not count it")
+	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		g.collect = g.collect || g.preview
+		err := run(cmd, args)
+		switch {
+		case errors.Is(err, errCollecting):
+			return nil
+		case err != nil && g.ticket && kms.CodeOf(err) != kms.CodeNotFound:
+			return fmt.Errorf("%w. The collected shares are kept for an hour: any holder can run the command again", err)
+		}
+		return err
+	}
+	return cmd
+}
+
+// errCollecting ends a command, successfully, whose ceremony waits for more shares.
+var errCollecting = errors.New("more shares are needed")
+
+// shares returns the key shares for a ceremony's request. need tells how many to prompt for without --collect. With it,
+// the result is the ticket that stands for a threshold, or errCollecting once the progress is printed.
+func (g *collecting) shares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
+	need func() (int, error)) (shares []kms.SensitiveString, err error) {
+	if !g.collect {
+		n, err := need()
+		if err != nil {
+			return nil, err
+		}
+		return g.keyShares(args, n)
+	}
+	if _, _, err := g.WriteOptions(); err != nil { // before the share counts
+		return nil, err
+	}
+	if q.KeyShares, err = g.keyShares(args, 1); err != nil {
+		return nil, err
+	}
+	_, asks := g.terminal()
+	if asks = asks && (g.yes == nil || !*g.yes); asks && !g.preview {
+		if err := g.agree(ctx, c, q); err != nil {
+			return nil, err
+		}
+	}
+	q.Preview = g.preview
+	answer, err := c.CollectKeyShares(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if answer.Ticket == "" {
+		if err := g.Print(answer, func(w io.Writer) { g.progressRows(w, answer) }); err != nil {
+			return nil, err
+		}
+		return nil, errCollecting
+	}
+	if !asks {
+		g.showTerms(answer)
+	}
+	g.ticket = true
+	return []kms.SensitiveString{answer.Ticket}, nil
+}
+
+// threshold is the need of a ceremony that takes the cluster's present shares.
+func threshold(ctx context.Context, c *client.Client) func() (int, error) {
+	return func() (int, error) {
+		now, err := c.SealStatus(ctx)
+		if err != nil {
+			return 0, err
+		}
+		return now.Threshold, nil
+	}
+}
+
+// agree shows a person at a terminal what the share would count for, and asks.
+func (g *collecting) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) error {
+	q.Preview = true
+	answer, err := c.CollectKeyShares(ctx, q)
+	if err != nil {
+		return err
+	}
+	g.showTerms(answer)
+	fmt.Fprint(g.Err, "Type yes to have your share count for this: ")
+	typed, err := bufio.NewReader(g.In).ReadString('\n')
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if strings.TrimSpace(typed) != "yes" {
+		return errors.New("your share was not counted")
+	}
+	return nil
+}
+
+// showTerms writes to standard error, since standard output is for the result of the ceremony.
+func (g *collecting) showTerms(answer *ceremony.CollectAnswer) {
+	w := tabwriter.NewWriter(g.Err, 0, 0, 2, ' ', 0)
+	collectionRows(w, &answer.Collection)
+	if answer.Warning != "" {
+		cli.Row(w, "WARNING", answer.Warning)
+	}
+	_ = w.Flush() // Nothing can be told if standard error fails.
+	fmt.Fprintln(g.Err)
+}
+
+func (g *collecting) progressRows(w io.Writer, answer *ceremony.CollectAnswer) {
+	collectionRows(w, &answer.Collection)
+	if answer.ID != "" {
+		cli.Row(w, "COLLECTION ID", answer.ID)
+	}
+	if answer.Warning != "" {
+		cli.Row(w, "WARNING", answer.Warning)
+	}
+	if g.preview {
+		fmt.Fprint(w, "\nThis is a preview: it did not count your share.\n")
+	} else {
+		fmt.Fprint(w, "\nYour share counts. The other holders run the same command with theirs.\n")
+	}
+}
+
+func collectionRows(w io.Writer, c *ceremony.Collection) {
+	cli.Row(w, "CEREMONY", string(c.Ceremony))
+	for _, term := range c.Terms {
+		cli.Row(w, strings.ToUpper(term.Name), term.Value)
+	}
+	cli.Row(w, "PROGRESS", fmt.Sprintf("%d of %d shares", c.Progress, c.Threshold))
+	if c.ExpiresAt != nil {
+		cli.Pairs(w, "SUBMITTED", "share "+numbers(c.Submitted), "HELD BY", c.Node, "EXPIRES", *c.ExpiresAt)
+	}
+}
+
+func (a commands) operatorCancelCollect() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "cancel-collect COLLECTION_ID", Short: "Discard the shares collected for a ceremony",
+		Args: cli.Exactly("COLLECTION_ID"),
+		Long: `Wipes the key shares that holders have submitted with --collect. It needs no
+identity. Every holder who submits a share, or tries with --preview, is shown
+the id.`,
+		Example: "  lockstep operator cancel-collect 5xq2mwn7hdlcbk3t4yafr6ejuz@node1",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			was, err := c.CancelCollect(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.Print(was, func(w io.Writer) {
+				fmt.Fprintf(w, "The shares that were collected for %s are wiped.\n", cli.Cell(string(was.Ceremony)))
+			})
+		},
+	}
+	return cli.Calls(cmd, "CancelCollect")
+}

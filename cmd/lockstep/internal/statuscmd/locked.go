@@ -1,0 +1,72 @@
+package statuscmd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/status"
+)
+
+const (
+	lockedTime  = 10 * time.Second // that doctor spends on the search for locked keys
+	lockedNamed = 10               // keys of one kind of lock that doctor names
+)
+
+// LockedKeys reads all pages of the keys that nobody can manage. With an error it returns those found until then.
+func LockedKeys(ctx context.Context, c *client.Client) ([]kms.LockedKey, error) {
+	all := []kms.LockedKey{}
+	for q := new(kms.ListLockedKeysRequest); ; {
+		page, err := c.ListLockedKeys(ctx, q)
+		if err != nil {
+			return all, err
+		}
+		all = append(all, page.Keys...)
+		if q.Marker = page.NextMarker; q.Marker == "" {
+			return all, nil
+		}
+	}
+}
+
+// judgeLockedKeys warns of keys that nobody can manage, and returns what could not be looked at.
+func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (hidden []string) {
+	ctx, cancel := context.WithTimeout(ctx, lockedTime)
+	defer cancel()
+	all, err := LockedKeys(ctx, c)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		hidden = append(hidden, "whether every key can be managed: that takes longer; run 'lockstep operator locked-keys'")
+	case err != nil:
+		hidden = append(hidden, "whether every key can be managed: "+cli.OneLine(err))
+	}
+	tell := func(lock kms.Lock, which string) {
+		switch lock {
+		case kms.LockLater:
+			r.Warn("key_locking", "once a date in the key policy has passed, nobody can manage %s", which)
+		case kms.LockConditional:
+			hidden = append(hidden, "whether anybody has the address, tag or session that it takes to manage "+which)
+		default:
+			r.Warn("key_locked", "nobody can manage %s", which)
+		}
+	}
+	seen := map[kms.Lock]int{}
+	for _, k := range all {
+		if seen[k.Lock]++; seen[k.Lock] > lockedNamed {
+			continue
+		}
+		which := "the key " + k.ARN
+		if k.DeletionDate != nil {
+			which += ", which will be deleted on " + k.DeletionDate.Format(time.DateOnly)
+		}
+		tell(k.Lock, which)
+	}
+	for _, lock := range []kms.Lock{kms.LockNow, kms.LockLater, kms.LockConditional} {
+		if more := seen[lock] - lockedNamed; more > 0 {
+			tell(lock, fmt.Sprintf("%d more keys, which 'lockstep operator locked-keys' lists", more))
+		}
+	}
+	return hidden
+}

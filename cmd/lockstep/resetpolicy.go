@@ -1,0 +1,107 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+func (a commands) operatorResetKeyPolicy() *cobra.Command {
+	g := &collecting{commands: a}
+	cmd := &cobra.Command{
+		Use: "reset-key-policy KEY [SHARE...]", Short: "Give a key that nobody can manage its default policy",
+		Args: cli.Between(1, 33),
+		Long: `Replaces the policy of a key in any account by the default one, which leaves
+access to that account's root and identity policies. It needs a threshold of
+the key shares, from hidden prompts, standard input or arguments.
+
+Whoever had access through the old policy alone loses it. The old policy is
+printed, so that you can correct it and put it back. Grants stay, and so does a
+scheduled deletion.
+
+` + cli.KeyHelp,
+		Example: `  lockstep operator reset-key-policy alias/payments
+  lockstep operator reset-key-policy alias/payments --collect < share.txt`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cli.HasShare(args[0]) { // It would be sent as the key, and so be written to the audit trail.
+				return cli.Misuse("the first argument is the key, not a key share")
+			}
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			ctx, r := cmd.Context(), &kms.ResetKeyPolicyRequest{KeyID: args[0]}
+			q := ceremony.CollectRequest{Ceremony: ceremony.KindResetKeyPolicy, KeyID: r.KeyID}
+			if r.KeyShares, err = g.shares(ctx, c, args[1:], q, threshold(ctx, c)); err != nil {
+				return err
+			}
+			return cli.Call(ctx, a.App, c, (*client.Client).ResetKeyPolicy, r, resetRows)
+		},
+	}
+	return g.flags(cli.Calls(a.WriteFlags(cmd), "ResetKeyPolicy", "SealStatus"))
+}
+
+func resetRows(w io.Writer, answer *kms.ResetKeyPolicyAnswer) {
+	cli.Pairs(w, "KEY", answer.KeyID, "STATE", string(answer.KeyState), "POLICY", "the default one of its account")
+	if answer.DeletionDate != nil {
+		cli.Row(w, "DELETION", *answer.DeletionDate)
+		fmt.Fprintf(w, "\nThe deletion is still scheduled. To keep the key, its account runs:\n"+
+			"lockstep key cancel-deletion %s\n", cli.Cell(answer.KeyID))
+	}
+	if answer.PreviousPolicy != "" {
+		fmt.Fprintf(w, "\nThe policy was:\n%s\n", policyLine(answer.PreviousPolicy))
+	}
+}
+
+// policyLine returns a policy in one line that is safe to print and can be put on a key again.
+func policyLine(document string) string {
+	var line bytes.Buffer
+	if json.Compact(&line, []byte(document)) != nil {
+		return cli.Cell(document)
+	}
+	return cli.Cell(line.String())
+}
+
+func (a commands) operatorLockedKeys() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "locked-keys", Short: "List the keys that nobody can manage", Args: cobra.NoArgs,
+		Long: `Lists the keys of all accounts and regions whose policy nobody can change:
+
+  locked       the policy lets no identity that exists change it
+  expiring     that will be so once a date in the policy has passed
+  conditional  it takes an address, a tag or the like that this call lacks
+
+'lockstep operator reset-key-policy' gives such a key its default policy.`,
+		Example: "  lockstep operator locked-keys",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			all, err := statuscmd.LockedKeys(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			return a.Print(&kms.ListLockedKeysAnswer{Keys: all}, func(w io.Writer) {
+				if len(all) == 0 {
+					fmt.Fprintln(w, "Every key can be managed.")
+					return
+				}
+				cli.Row(w, "KEY", "LOCK", "STATE")
+				for _, k := range all {
+					cli.Row(w, k.ARN, string(k.Lock), string(k.KeyState))
+				}
+			})
+		},
+	}
+	return cli.Calls(cmd, "ListLockedKeys")
+}

@@ -1,0 +1,128 @@
+package server
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/collect"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// methodCollect is a call between the collectors of two nodes. A node of release 2 does not know it, and so holds no
+// collection.
+const methodCollect = "seal.collect"
+
+// eventCollectionEnded records that a node has wiped collected shares.
+const eventCollectionEnded = "CollectionEnded"
+
+// openCollector lets this node hold the shares of ceremonies, while it is unsealed or the cluster has no keys.
+func (s *Server) openCollector() {
+	n := s.node
+	n.collector = collect.New(collect.Config{
+		Node:          n.cfg.Name,
+		AllowUnlocked: n.cfg.AllowUnlockedMemory,
+		Open:          func() bool { return !n.catalog.Sealed() || n.keyless() },
+		Others:        n.otherMembers,
+		Leader:        func() string { return n.replica.Status().LeaderName },
+		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
+			return n.transport.CallPeer(ctx, node, methodCollect, payload, n.replica.Trusted)
+		},
+		Ended: func(c ceremony.Collection, why string) {
+			n.tell(eventCollectionEnded, append(collectionElements(&c), audit.Pair{Key: "reason", Value: why})...)
+		},
+	})
+	s.closeLater("collected shares", func() error { n.collector.Wipe("the node stopped"); return nil })
+	n.transport.Handle(methodCollect, func(_ context.Context, p transport.Peer, payload []byte) ([]byte, error) {
+		if err := n.replica.Trusted(p); err != nil {
+			return nil, err
+		}
+		return n.collector.Serve(payload)
+	})
+}
+
+// keyless reports whether the cluster is still to be initialized or restored.
+func (n *node) keyless() bool {
+	_, revision, _ := n.sealConfig()
+	return !n.initialized(revision)
+}
+
+func collectionElements(c *ceremony.Collection) []audit.Pair {
+	numbers := make([]string, len(c.Submitted))
+	for i, number := range c.Submitted {
+		numbers[i] = strconv.Itoa(number)
+	}
+	all := append(audit.Texts("ceremony", string(c.Ceremony), "collection", c.Label),
+		audit.Int("threshold", int64(c.Threshold)), audit.Int("progress", int64(c.Progress)))
+	all = audit.AppendList(all, "submitted", numbers)
+	return audit.AppendList(all, "terms", ceremony.Terms{List: c.Terms}.Lines())
+}
+
+// Collect implements sys.Collector.
+func (n *node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (*ceremony.CollectAnswer, error) {
+	if err := n.audit.Healthy(); err != nil {
+		return nil, err
+	}
+	rec := n.called(ctx, who, eventCollect, audit.Pair{Key: "ceremony", Value: kms.Printable(string(q.Ceremony))},
+		audit.Int("keyShares", int64(len(q.KeyShares))), audit.Bool("preview", q.Preview))
+	rec.ReadOnly = q.Preview
+	answer, err := n.collect(ctx, who, q)
+	if err == nil {
+		rec.Response = collectionElements(&answer.Collection)
+	}
+	if err := n.recorded(ctx, rec, err); err != nil {
+		return nil, err
+	}
+	return answer, nil
+}
+
+func (n *node) collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (*ceremony.CollectAnswer, error) {
+	if len(q.KeyShares) == 0 || len(q.KeyShares) > seal.MaxShares {
+		return nil, kms.Errorf(kms.CodeValidation, "Submit 1 to %d key shares.", seal.MaxShares)
+	}
+	p, err := n.propose(ctx, who, q)
+	if err != nil {
+		return nil, kmsError(err)
+	}
+	p.Preview = q.Preview
+	answer, err := n.collector.Submit(ctx, &p.Submission)
+	if err != nil {
+		return nil, err
+	}
+	answer.Warning = p.warning
+	return answer, nil
+}
+
+// CancelCollect implements sys.Collector.
+func (n *node) CancelCollect(ctx context.Context, who sys.Caller, id string) (*ceremony.Collection, error) {
+	if err := n.audit.Healthy(); err != nil {
+		return nil, err
+	}
+	rec := n.called(ctx, who, eventCancelCollect)
+	c, err := n.collector.Cancel(ctx, strings.TrimSpace(id))
+	if err == nil {
+		rec.Response = collectionElements(c)
+	}
+	if err := n.recorded(ctx, rec, err); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// redeem is gate.Request.KeyShares for ceremonies that are no transaction of the gate. The caller calls spend once the
+// ceremony has succeeded.
+func (n *node) redeem(ctx context.Context, given []kms.SensitiveString, t ceremony.Terms) (
+	shares []kms.SensitiveString, spend func(), err error) {
+	ticket := gate.Ticket(given)
+	if ticket == "" {
+		return given, func() {}, nil
+	}
+	shares, _, err = n.collector.Redeem(ctx, ticket, t)
+	return shares, func() { n.collector.Spend(ctx, ticket) }, err
+}

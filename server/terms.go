@@ -1,0 +1,201 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/backup"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/kms/cluster"
+	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/kms/keys"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/collect"
+)
+
+// maxTerms bounds the bytes of a ceremony's terms, which stay in memory and go into audit records.
+const maxTerms = 64 << 10
+
+// proposal is a holder's shares with the terms that they count for.
+type proposal struct {
+	collect.Submission
+	warning string
+}
+
+// propose checks a holder's shares and works out the terms of the ceremony.
+func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (p *proposal, err error) {
+	if q.Ceremony == ceremony.KindRestore || q.Ceremony == ceremony.KindMerge {
+		p, err = n.proposeBackup(who, q)
+	} else {
+		p, err = n.proposeOwn(ctx, q)
+	}
+	if err == nil && len(p.Terms.String()) > maxTerms {
+		err = kms.Errorf(kms.CodeValidation, "The parameters of a ceremony have at most %d bytes.", maxTerms)
+	}
+	return p, err
+}
+
+// proposeOwn is propose for the cluster's own shares. They are checked first, so that strangers learn nothing from
+// the other refusals.
+func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*proposal, error) {
+	if n.keyless() {
+		return nil, n.errNoSealConfig()
+	}
+	if err := (replicaOf{n.replica}).Confirm(ctx); err != nil {
+		return nil, err
+	}
+	r, err := n.service.Background(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Release()
+	var pending *ceremony.PendingRekey
+	set, _, err := r.View.SealConfig()
+	if q.Ceremony == ceremony.KindRekeyFinish {
+		pending, set, err = cluster.PendingRekey(r.View)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p, err := sharesOf(set, q.KeyShares)
+	if err != nil {
+		return nil, err
+	}
+	switch q.Ceremony {
+	case ceremony.KindRekey:
+		p.Terms, err = cluster.RekeyTerms(r, &ceremony.RekeyRequest{
+			Shares: q.Shares, Threshold: q.Threshold, SharesOnly: q.SharesOnly, Recipients: q.Recipients})
+	case ceremony.KindRekeyFinish:
+		p.Terms, p.warning = ceremony.FinishTerms(pending), unproven(pending, p.Shares)
+	case ceremony.KindRootAccessKey:
+		p.Terms = ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID)
+	case ceremony.KindAutoUnsealAdd:
+		p.Terms, err = cluster.AutoUnsealTerms(r)
+	case ceremony.KindResetKeyPolicy:
+		r.Scope = kms.Scope{Account: n.cfg.OperatorAccountID, Region: cmp.Or(q.Region, n.cfg.Regions[0])}
+		p.Terms, err = keys.ResetTerms(r, q.KeyID)
+		p.Subject += p.Terms.String() // Several keys can be reset side by side.
+	default:
+		err = kms.Errorf(kms.CodeValidation, "There is no ceremony %s.", kms.Printable(string(q.Ceremony)))
+	}
+	return p, err
+}
+
+// unproven warns of new shares that may be lost.
+func unproven(pending *ceremony.PendingRekey, given map[int]kms.SensitiveString) string {
+	var missing []string
+	for _, number := range pending.Missing {
+		if given[number] == "" {
+			missing = append(missing, fmt.Sprint(number))
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	return "'rekey prove' has not seen share " + strings.Join(missing, ", ") + ". A lost one cannot be made again."
+}
+
+// proposeBackup is propose for the shares of a backup, which are checked against the seal configuration that the holder
+// has read from the file. A forged one harms nobody: its shares go into a collection of their own, and open nothing.
+func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*proposal, error) {
+	switch {
+	case !n.keyless():
+	case q.Ceremony == ceremony.KindMerge:
+		return nil, n.errNoSealConfig()
+	default:
+		if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
+			return nil, err
+		}
+	}
+	set, err := seal.DecodeConfig(q.SealConfig)
+	if err != nil {
+		return nil, kms.Errorf(kms.CodeValidation, "The seal configuration of the backup cannot be read.").WithCause(err)
+	}
+	bound := n.dir.ClusterID()
+	if q.Ceremony == ceremony.KindRestore && bound != "" && bound != hex.EncodeToString(set.ClusterID[:]) {
+		return nil, kms.Errorf(kms.CodeConflict, "This backup is of another cluster: restore it on nodes that are not "+
+			"initialized.")
+	}
+	p, err := sharesOf(set, q.KeyShares)
+	if err != nil {
+		return nil, err
+	}
+	if own, _, err := n.sealConfig(); err != nil || setDigest(own) != p.Subject {
+		p.Source = cmp.Or(who.Addr, "unknown")
+	}
+	p.Terms, err = backupTerms(q.Ceremony, q.Proof, q.Drill, q.Keys)
+	return p, err
+}
+
+// backupTerms are those of a restore or a merge. The manifest has the hash of the state, so its own hash names the file.
+func backupTerms(kind ceremony.Kind, proof []byte, drill bool, keys []string) (ceremony.Terms, error) {
+	m, err := backup.ManifestOf(proof)
+	if err != nil {
+		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The manifest of the backup cannot be read.").WithCause(err)
+	}
+	effect := "replaces the state of the cluster"
+	switch {
+	case drill:
+		effect = "none: it is only tried"
+	case kind == ceremony.KindMerge:
+		effect = "adds what the cluster lacks"
+	}
+	sum := sha256.Sum256(proof)
+	t := ceremony.Terms{Kind: kind, List: []ceremony.Term{
+		{Name: "backup", Value: hex.EncodeToString(sum[:])},
+		{Name: "cluster", Value: hex.EncodeToString(m.ClusterID[:])},
+		{Name: "state of", Value: fmt.Sprintf("%s, index %d.%d", m.Time().Format(time.RFC3339), m.Epoch, m.Index)},
+		{Name: "keys", Value: fmt.Sprint(m.Keys)},
+		{Name: "effect", Value: effect},
+	}}
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
+		t.List = append(t.List, ceremony.Term{Name: "key", Value: key})
+	}
+	return t, nil
+}
+
+// redeemBackup is redeem for a restore or a merge. Shares that were collected for the real thing also allow a drill,
+// which does not spend them; those of a drill allow nothing else.
+func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, kind ceremony.Kind, proof []byte,
+	drill bool, keys []string) (shares []kms.SensitiveString, spend func(), err error) {
+	if gate.Ticket(given) == "" {
+		return given, func() {}, nil
+	}
+	t, err := backupTerms(kind, proof, drill, keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	if shares, spend, err = n.redeem(ctx, given, t); drill && kms.CodeOf(err) == kms.CodeConflict {
+		shares, _, err = n.redeemBackup(ctx, given, kind, proof, false, keys)
+		spend = func() {}
+	}
+	return shares, spend, err
+}
+
+// sharesOf checks shares against their set. One that is wrong refuses all that came with it.
+func sharesOf(set seal.Config, given []kms.SensitiveString) (*proposal, error) {
+	p := &proposal{Submission: collect.Submission{
+		Subject: setDigest(set), Threshold: int(set.Threshold), Shares: map[int]kms.SensitiveString{}}}
+	for _, share := range given {
+		number, err := set.ShareNumber(string(share))
+		if err != nil {
+			return nil, err
+		}
+		p.Shares[number] = kms.SensitiveString(strings.TrimSpace(string(share)))
+	}
+	return p, nil
+}
+
+// setDigest is the same for two seal configurations only if they accept the same shares.
+func setDigest(c seal.Config) string {
+	sum := sha256.Sum256(fmt.Append(nil, c.ClusterID, c.SetID, c.Threshold, c.ShareSalt, c.ShareMACs))
+	return hex.EncodeToString(sum[:])
+}
