@@ -15,6 +15,10 @@
 #   kubectl exec -it lockstep-0 -- /lockstep operator init --shares 5 --threshold 3
 #   kubectl exec -it lockstep-0 -- /lockstep operator unseal --cluster
 #
+# A changed StatefulSet restarts no pod by itself. Take one pod at a time, the leader last, and only while all three are ready:
+#   kubectl wait --for=condition=Ready pod/lockstep-0 pod/lockstep-1 pod/lockstep-2 && kubectl delete pod lockstep-2
+#   kubectl exec -it lockstep-2 -- /lockstep operator unseal
+#
 # Who may exec into a pod, read the Secret or change the StatefulSet is as mighty as root on a node: leave that to operators.
 apiVersion: v1
 kind: Service
@@ -61,6 +65,10 @@ spec:
   replicas: 3
   # The cluster forms when all nodes are there; none waits for another to be ready.
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update would take a second pod while another is down or sealed, and with it the majority.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null # removes the default from a StatefulSet that exists already
   selector:
     matchLabels: {app: lockstep}
   template:

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // CheckNode applies the peers' own rules to the certificate of the node called name, so that a wrong one is named
@@ -16,6 +17,9 @@ func CheckNode(name string, cert tls.Certificate, cas *x509.CertPool) error {
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		found, err := verifyNode(chain, cas, usage)
+		if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && time.Now().After(e.Cert.NotAfter) {
+			return fmt.Errorf("this node's certificate: %w; 'lockstep cert renew' renews it and keeps its key", err)
+		}
 		if err != nil {
 			return fmt.Errorf("this node's certificate: %w", err)
 		}

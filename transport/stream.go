@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -79,6 +80,15 @@ func (t *Transport) local() Hello {
 	return h
 }
 
+// errProbe is a connection that ended before it began TLS, as the TCP checks of Kubernetes and load balancers do.
+var errProbe = errors.New("the connection was closed before it said anything")
+
+// hungUp reports whether err says that the other side closed or reset the connection.
+func hungUp(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return errors.Is(err, io.EOF) || ok && op.Op == "read" && !op.Timeout() && !errors.Is(err, net.ErrClosed)
+}
+
 // accept makes a stream of an accepted connection. On error the caller closes raw.
 func (t *Transport) accept(raw net.Conn) (*stream, error) {
 	stop := context.AfterFunc(t.ctx, func() { _ = raw.Close() })
@@ -89,6 +99,9 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 	shown := t.shown.Load()
 	conn := tls.Server(socket.Quiet(raw), shown.server)
 	if err := conn.HandshakeContext(t.ctx); err != nil {
+		if conn.ConnectionState().Version == 0 && hungUp(err) {
+			return nil, errProbe
+		}
 		return nil, err
 	}
 	s, certName, err := t.newStream(raw, conn, false)

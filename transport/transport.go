@@ -300,6 +300,9 @@ func (t *Transport) serve(raw net.Conn, shaken func()) {
 	shaken()
 	if err != nil {
 		_ = raw.Close()
+		if errors.Is(err, errProbe) {
+			return
+		}
 		t.refused.Add(1)
 		if t.ctx.Err() == nil && t.quiet.allow(hostOf(raw.RemoteAddr())) {
 			t.log.Warn("a peer connection was refused", "from", raw.RemoteAddr(), "error", err)

@@ -131,6 +131,7 @@ type resource struct {
 	Spec     struct {
 		ServiceName string `yaml:"serviceName"`
 		Replicas    int
+		Update      struct{ Type string } `yaml:"updateStrategy"`
 		Ports       []struct {
 			Name string
 			Port int
@@ -181,6 +182,9 @@ func TestKubernetesManifest(t *testing.T) {
 	}
 	if set.Spec.Replicas != 3 || !reflect.DeepEqual(services, map[string]map[int]bool{"lockstep": {8200: true}, set.Spec.ServiceName: {8200: true, 8300: true}}) {
 		t.Fatalf("%d pods behind %v", set.Spec.Replicas, services)
+	}
+	if set.Spec.Update.Type != "OnDelete" {
+		t.Error("a rolling update of parallel pods takes a second one while another is sealed")
 	}
 	pod := set.Spec.Template.Spec
 	var volumes []string

@@ -19,8 +19,9 @@ const maxAnswer = 64 << 10
 // awsKMS has its key in AWS KMS, or in what speaks like it: another cluster.
 type awsKMS struct {
 	*awsenv.KMS
-	key string // as the address has it
-	env awsenv.Env
+	key    string // as the address has it
+	region string // that is asked
+	env    awsenv.Env
 }
 
 func newKMS(key string, env awsenv.Env) (*awsKMS, error) {
@@ -32,7 +33,7 @@ func newKMS(key string, env awsenv.Env) (*awsKMS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &awsKMS{KMS: service, key: key, env: env}, nil
+	return &awsKMS{KMS: service, key: key, region: region, env: env}, nil
 }
 
 // contextOf is the encryption context: a ciphertext of one cluster opens for no other, and a policy or an audit trail there can name it.
@@ -70,11 +71,21 @@ func (k *awsKMS) Encrypt(ctx context.Context, cluster string, key []byte) (strin
 // Decrypt implements Provider.
 func (k *awsKMS) Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
 	var a answer
-	err := k.Call(ctx, "Decrypt", &message{KeyID: strings.TrimPrefix(name, SchemeKMS), CiphertextBlob: ciphertext, EncryptionContext: contextOf(cluster)}, &a)
+	err := k.Call(ctx, "Decrypt", &message{KeyID: k.here(name), CiphertextBlob: ciphertext, EncryptionContext: contextOf(cluster)}, &a)
 	if err != nil {
 		return nil, err
 	}
 	return a.Plaintext, nil
+}
+
+// here returns the ARN of a stored key name, as the region that is asked knows it. The replicas of a multi-Region key
+// decrypt each other's ciphertexts, and their ARNs differ in the region alone; each region accepts only its own.
+func (k *awsKMS) here(name string) string {
+	parts := strings.Split(strings.TrimPrefix(name, SchemeKMS), ":")
+	if len(parts) == 6 && parts[0] == "arn" && strings.HasPrefix(parts[5], "key/mrk-") {
+		parts[3] = k.region
+	}
+	return strings.Join(parts, ":")
 }
 
 // maxClusters is how many clusters are looked at, one behind the other.

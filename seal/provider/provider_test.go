@@ -115,7 +115,13 @@ func TestKeyFile(t *testing.T) {
 		}
 	}
 	if platform.PrivateModes {
-		for _, mode := range []os.FileMode{0o640, 0o604, 0o620} {
+		for _, mode := range []os.FileMode{0o400, 0o440, 0o640} { // as systemd and Kubernetes hand files over
+			if err := os.Chmod(path, mode); err != nil {
+				t.Fatal(err)
+			}
+			opens(t, p)
+		}
+		for _, mode := range []os.FileMode{0o644, 0o604, 0o660, 0o620} {
 			if err := os.Chmod(path, mode); err != nil {
 				t.Fatal(err)
 			}
@@ -193,6 +199,35 @@ func TestKMS(t *testing.T) {
 		t.Fatal(err)
 	}
 	opens(t, p)
+}
+
+// A key that was added in one region is asked for by its replica's ARN in another, however the address names it.
+func TestKMSReplicaOfAMultiRegionKey(t *testing.T) {
+	const east, west = "arn:aws:kms:us-east-1:111122223333:", "arn:aws:kms:eu-west-1:111122223333:"
+	for _, tt := range []struct{ address, region, stored, sent string }{
+		{west + "key/mrk-12", "", east + "key/mrk-12", west + "key/mrk-12"},
+		{"alias/unseal", "eu-west-1", east + "key/mrk-12", west + "key/mrk-12"},
+		{east + "key/mrk-12", "eu-west-1", east + "key/mrk-12", east + "key/mrk-12"},
+		{"alias/unseal", "eu-west-1", east + "key/12", east + "key/12"},
+	} {
+		env := fakeKMS(t, func(w http.ResponseWriter, q *http.Request) {
+			var m message
+			json.NewDecoder(q.Body).Decode(&m)
+			json.NewEncoder(w).Encode(answer{Plaintext: []byte(m.KeyID)})
+		})
+		p, err := newWith(SchemeKMS+tt.address, func(name string) string {
+			if name == "AWS_REGION" {
+				return tt.region
+			}
+			return env(name)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sent, err := p.Decrypt(t.Context(), "c", SchemeKMS+tt.stored, []byte{1}); string(sent) != tt.sent {
+			t.Errorf("%+v: %q, %v", tt, string(sent), err)
+		}
+	}
 }
 
 // What a provider says wrongly is an error that names it, in its own words, without secrets and without more of them than fits a line.
