@@ -19,7 +19,7 @@ func (a commands) operatorResetKeyPolicy() *cobra.Command {
 	g := &collecting{commands: a}
 	cmd := &cobra.Command{
 		Use: "reset-key-policy KEY [SHARE...]", Short: "Give a key that nobody can manage its default policy",
-		Args: cli.Between(1, 33),
+		Args: cli.Between(1, 33, "KEY"),
 		Long: `Replaces the policy of a key in any account by the default one, which leaves
 access to that account's root and identity policies. It needs a threshold of
 the key shares, from hidden prompts, standard input or arguments.
