@@ -331,11 +331,7 @@ func TestBackupOfRelease1(t *testing.T) {
 	clock := &thatTime{start: time.Now()}
 	seams := func(_ int, s *server.Seams) { s.Clock = clock }
 	old, n := oldNode(t, cluster.Options{Seams: seams})
-	check(t, unpack(filepath.Join("testdata", "release1", "snapshot.tar.gz"), n.Dir))
-	raw, err := os.ReadFile(filepath.Join(n.Dir, "known.json"))
-	check(t, err)
-	var k kept
-	check(t, json.Unmarshal(raw, &k))
+	k := unpackKept(t, filepath.Join("testdata", "release1", "snapshot.tar.gz"), n.Dir)
 	clock.then = k.Time
 	old.Shares, old.AccessKeyID, old.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	n.Start()

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -25,10 +26,14 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// keep makes the archives anew, with the program of release 1. That is only right while nobody relies on them.
-var keep = flag.Bool("keep-release1", false, "make the directories in testdata/release1 anew")
+// keep makes the archives of a release anew, with its program. That is only right while nobody relies on them.
+var keep = flag.Int("keep-release", 0, "make the directories in testdata/releaseN anew, for this N")
 
-// kept is a directory that a node of release 1 left behind: data directory, audit file, its certificate, and in known.json this.
+// keptBackup is the backup in a kept directory. Release 1 made none.
+const keptBackup = "lockstep.backup"
+
+// kept is the known.json of a directory that a node of a release left behind. Beside it lie the data directory, the
+// audit file, the node's certificate and a backup.
 type kept struct {
 	Time            time.Time `json:"time"` // when it was stopped: sessions and dates are of then
 	Shares          []string  `json:"shares"`
@@ -45,19 +50,51 @@ var histories = map[string]func(*server.RaftConfig){
 	},
 }
 
-// TestDirectoriesOfRelease1 opens what release 1 wrote: whatever it answered then is answered alike, the state has the digests that
-// it had, and the audit trail is whole and goes on.
-func TestDirectoriesOfRelease1(t *testing.T) {
-	for name, raft := range histories {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			archive := filepath.Join("testdata", "release1", name+".tar.gz")
-			if *keep {
-				keepDirectory(t, archive, raft)
-			}
-			openDirectory(t, archive)
-		})
+// TestDirectoriesOfReleases opens what each release wrote: whatever it answered then is answered alike, the state has
+// the digests that it had, and the audit trail is whole and goes on.
+func TestDirectoriesOfReleases(t *testing.T) {
+	t.Parallel()
+	for release := range cluster.Commits {
+		for name, raft := range histories {
+			t.Run(fmt.Sprintf("release%d/%s", release, name), func(t *testing.T) {
+				t.Parallel()
+				archive := filepath.Join("testdata", fmt.Sprint("release", release), name+".tar.gz")
+				if *keep == release {
+					keepDirectory(t, release, archive, raft)
+				}
+				openDirectory(t, release, archive)
+			})
+		}
 	}
+}
+
+// TestBackupOfRelease2 restores a backup that release 2 saved into a new cluster, which answers as that release did.
+func TestBackupOfRelease2(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	k := unpackKept(t, filepath.Join("testdata", "release2", "log.tar.gz"), dir)
+	clock := &thatTime{then: k.Time, start: time.Now()}
+	seams := func(_ int, s *server.Seams) { s.Clock = clock }
+	c := cluster.Start(t, cluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Seams: seams})
+	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
+	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
+		if problem, err := (operator{t, c, dir, nil}).run(nil, "operator", "snapshot", "restore", keptBackup); err != nil {
+			return notYet("%s", problem)
+		}
+		return nil
+	})
+	c.Unseal()
+	k.withoutSessions().askAgain(t, c, c.Nodes[0])
+}
+
+// unpackKept puts the files of a kept directory into dir, and returns what is known of them.
+func unpackKept(t *testing.T, archive, dir string) (k kept) {
+	t.Helper()
+	check(t, unpack(archive, dir))
+	raw, err := os.ReadFile(filepath.Join(dir, "known.json"))
+	check(t, err)
+	check(t, json.Unmarshal(raw, &k))
+	return k
 }
 
 // oldNode prepares a cluster of one node whose directory holds its certificate too, under own/.
@@ -77,10 +114,11 @@ func oldNode(t *testing.T, o cluster.Options) (*cluster.Cluster, *cluster.Node) 
 	return c, c.Nodes[0]
 }
 
-// keepDirectory lets a node of release 1 make everything, and packs what it leaves behind.
-func keepDirectory(t *testing.T, archive string, raft func(*server.RaftConfig)) {
+// keepDirectory lets a node of a release make everything, and packs what it leaves behind.
+func keepDirectory(t *testing.T, release int, archive string, raft func(*server.RaftConfig)) {
 	t.Helper()
-	c, n := oldNode(t, cluster.Options{Processes: true, Binary: cluster.Release(t, cluster.Release1), Config: func(_ int, cfg *server.Config) { raft(&cfg.Raft) }})
+	c, n := oldNode(t, cluster.Options{Processes: true, Binary: cluster.Release(t, cluster.Commits[release]),
+		Config: func(_ int, cfg *server.Config) { raft(&cfg.Raft) }})
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -88,7 +126,7 @@ func keepDirectory(t *testing.T, archive string, raft func(*server.RaftConfig)) 
 		}
 	}
 	life := transport.Validity{For: 100 * 365 * 24 * time.Hour}
-	ca, err := transport.NewCA("of release 1", life)
+	ca, err := transport.NewCA(fmt.Sprint("of release ", release), life)
 	must(err)
 	must(ca.Save(filepath.Join(n.Dir, "own")))
 	pair, err := ca.IssueNode(n.Name, []string{"127.0.0.1"}, life)
@@ -98,14 +136,22 @@ func keepDirectory(t *testing.T, archive string, raft func(*server.RaftConfig)) 
 	c.Init()
 	c.Unseal()
 	w := newWorld(t, c, oidctest.New(t))
-	released.Hold(t, "audit", recordFields(t, n, 0))
+	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem", "data"}
+	if release >= 2 {
+		w.level2()
+		var saved bytes.Buffer
+		must(c.Client().SaveSnapshot(background(t), &saved))
+		must(os.WriteFile(filepath.Join(n.Dir, keptBackup), saved.Bytes(), 0o600))
+		files = append(files, keptBackup)
+	}
+	released.HoldRelease(t, release, "audit", recordFields(t, n, 0))
 	must(n.Stop())
 	k := kept{time.Now().UTC(), c.Shares, c.AccessKeyID, c.SecretAccessKey, w.transcript}
 	raw, err := json.MarshalIndent(k, "", " ")
 	must(err)
 	must(os.WriteFile(filepath.Join(n.Dir, "known.json"), raw, 0o600))
 	must(os.MkdirAll(filepath.Dir(archive), 0o755))
-	must(pack(n.Dir, archive, "known.json", "audit.jsonl", "own/"+transport.CACertFile, "own/node.pem", "own/node-key.pem", "data"))
+	must(pack(n.Dir, archive, files...))
 }
 
 // pack puts files and directories below dir into an archive.
@@ -190,22 +236,12 @@ type thatTime struct{ then, start time.Time }
 func (c thatTime) Wall() time.Time     { return c.then.Add(c.Boot()) }
 func (c thatTime) Boot() time.Duration { return time.Since(c.start) }
 
-// openDirectory starts a node of this release on a directory of release 1, at the time when that was left.
-func openDirectory(t *testing.T, archive string) {
+// openDirectory starts a node of this release on a directory of an earlier one, at the time when that was left.
+func openDirectory(t *testing.T, release int, archive string) {
 	t.Helper()
 	clock := &thatTime{start: time.Now()}
 	c, n := oldNode(t, cluster.Options{Seams: func(_ int, s *server.Seams) { s.Clock = clock }})
-	if err := unpack(archive, n.Dir); err != nil {
-		t.Fatal(err)
-	}
-	raw, err := os.ReadFile(filepath.Join(n.Dir, "known.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var k kept
-	if err := json.Unmarshal(raw, &k); err != nil {
-		t.Fatal(err)
-	}
+	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	if then := readState(t, n.DataDir()); sameDigests(t, then) == 0 && len(then.snapshots) > 0 {
@@ -222,9 +258,13 @@ func openDirectory(t *testing.T, archive string) {
 	if err != nil || len(found.Events) != 1 {
 		t.Errorf("in the audit trail of then: %+v, %v", found, err)
 	}
-	newWorld(t, c, oidctest.New(t)) // beside what is there
-	if !*keep {                     // then the text is that of release 1, just written
-		released.Hold(t, "audit", recordFields(t, n, before))
+	w := newWorld(t, c, oidctest.New(t)) // beside what is there
+	if release >= 2 {
+		w.level2()
+		check(t, c.Client().SaveSnapshot(background(t), io.Discard))
+	}
+	if *keep != release { // Otherwise the release itself has just written the text.
+		released.HoldRelease(t, release, "audit", recordFields(t, n, before))
 	}
 	verified(t, c, n)
 }

@@ -14,16 +14,24 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// TestRollingUpgradeFromRelease1 exchanges the program of a cluster of release 1, one node after the other, goes back with one
-// node, and forward again, all under load: no crypto call on the nodes that are up fails, no acknowledged key is lost, and
-// the nodes' states are equal all the while. Then the level is taken, and release 1 has no way in or back. The commands are those of
-// docs/upgrades.md.
-func TestRollingUpgradeFromRelease1(t *testing.T) {
+// TestRollingUpgrade exchanges the program of a cluster of each release, one node after the other, goes back with one
+// node, and forward again, all under load: no crypto call on the nodes that are up fails, no acknowledged key is lost,
+// and the nodes' states are equal all the while. Then the level is taken, and that release has no way in or back. The
+// commands are those of docs/upgrades.md.
+func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	before, now := cluster.Release(t, cluster.Release1), cluster.Binary(t)
+	for release := range cluster.Commits {
+		t.Run(fmt.Sprint("release", release), func(t *testing.T) { rollingUpgrade(t, release) })
+	}
+}
+
+func rollingUpgrade(t *testing.T, release int) {
+	t.Parallel()
+	before, now := cluster.Release(t, cluster.Commits[release]), cluster.Binary(t)
 	c := cluster.Start(t, cluster.Options{Processes: true, Binary: before, Config: func(_ int, cfg *server.Config) {
 		cfg.Raft.CheckpointInterval = 200 * time.Millisecond                             // the nodes compare digests at each
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond // each start begins with a snapshot
@@ -37,12 +45,16 @@ func TestRollingUpgradeFromRelease1(t *testing.T) {
 	u.role()
 	for i, n := range order {
 		u.exchange(n, now)
-		if i == 0 {
-			u.between(n)
+		if i == 0 && release < level.Newest {
+			u.between(n, release)
 		}
 	}
 	u.exchange(order[0], before)
 	u.exchange(order[0], now)
+	if release == level.Newest { // There is no level to take.
+		u.end()
+		return
+	}
 	if said := u.follow("Going back", 0); strings.Count(said, "an operator holds it") != 1 {
 		t.Errorf("holding the level: %s", said)
 	}
@@ -52,10 +64,12 @@ func TestRollingUpgradeFromRelease1(t *testing.T) {
 		}
 		return nil
 	})
-	if said := u.follow("Upgrading", 0); !strings.Contains(said, "every node can return to release 1, until level 2 is taken") || !strings.Contains(said, "TAKEN FROM") {
+	back := fmt.Sprintf("every node can return to release %d, until level %d is taken", release, release+1)
+	if said := u.follow("Upgrading", 0); !strings.Contains(said, back) || !strings.Contains(said, "TAKEN FROM") {
 		t.Errorf("before the level is taken: %s", said)
 	}
-	if said := u.follow("Upgrading", 1); !strings.Contains(said, "release 1 and earlier are refused") {
+	refused := fmt.Sprintf("release %d and earlier are refused", level.Newest-1)
+	if said := u.follow("Upgrading", 1); !strings.Contains(said, refused) {
 		t.Errorf("taking the level: %s", said)
 	}
 	u.progress("at the new level")
@@ -92,21 +106,26 @@ func (u *upgrade) tagged(n *cluster.Node) (*kms.SessionAnswer, error) {
 		&kms.AssumeRoleRequest{RoleARN: u.clerk, RoleSessionName: "tagged", Tags: map[string]string{"team": "blue"}, TransitiveTagKeys: []string{"team"}})
 }
 
-// between asks a node of this release, beside nodes and a leader of release 1, for what needs all of them, and for what does not.
-func (u *upgrade) between(n *cluster.Node) {
+// between asks a node of this release, beside nodes and a leader of an earlier one, for what needs all of them, and
+// for what does not.
+func (u *upgrade) between(n *cluster.Node, release int) {
 	u.t.Helper()
 	ctx := background(u.t)
-	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict || !strings.Contains(err.Error(), "runs release 1 ("+cluster.Release1[:12]+")") {
-		u.t.Errorf("taking the level beside nodes of release 1: %v", err)
+	runs := fmt.Sprintf("runs release %d (%s)", release, cluster.Commits[release][:12])
+	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict || !strings.Contains(err.Error(), runs) {
+		u.t.Errorf("taking the level beside nodes of release %d: %v", release, err)
 	}
-	if _, err := u.tagged(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), "runs release 1 ("+cluster.Release1[:12]+")") {
+	if s, err := n.Client().HoldLevel(ctx, &kms.HoldLevelRequest{}); err != nil || !s.Held || len(s.WaitingFor) != 2 {
+		u.t.Errorf("holding the level beside nodes of release %d: %+v, %v", release, s, err)
+	}
+	if release > 1 {
+		return
+	}
+	if _, err := u.tagged(n); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), runs) {
 		u.t.Errorf("a session with a field that release 1 does not know: %v", err)
 	}
 	if s, err := n.Client().DestructionStatus(ctx, &ceremony.DestructionStatusRequest{}); err != nil || strings.Count(fmt.Sprint(s.Nodes), "its release cannot tell") != 2 {
 		u.t.Errorf("what is left of keys on nodes of release 1: %+v, %v", s, err)
-	}
-	if s, err := n.Client().HoldLevel(ctx, &kms.HoldLevelRequest{}); err != nil || !s.Held || len(s.WaitingFor) != 2 {
-		u.t.Errorf("holding the level beside nodes of release 1: %+v, %v", s, err)
 	}
 }
 
@@ -133,7 +152,9 @@ func (u *upgrade) leftBehind(n *cluster.Node, before, now string, anew bool) {
 	n.Start()
 	u.c.Eventually(30*time.Second, n.Name+" is told to install the newer release, or cannot read its own data", func(context.Context) error {
 		log, err := os.ReadFile(file)
-		if said := string(log[min(len(earlier), len(log)):]); strings.Contains(said, "install release 2 or later there") || !anew && strings.Contains(said, "is not known to this release") {
+		said := string(log[min(len(earlier), len(log)):])
+		unreadable := strings.Contains(said, "is not known to this release") || strings.Contains(said, "knows levels up to")
+		if strings.Contains(said, fmt.Sprintf("install release %d or later there", level.Newest)) || !anew && unreadable {
 			return nil
 		}
 		return notYet("it says neither: %v", err)

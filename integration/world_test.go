@@ -12,6 +12,7 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,32 @@ func (w *world) operator() {
 		w.ask(who, "GET /v1/caller-identity", "") // once: more wrong proofs are answered later and later
 	}
 	w.ask("operator", "GET /v1/sys/settings/revocation_bound", "")
+}
+
+// level2 adds what only a cluster of level 2 stores: secrets, an alias of the account, and a second set of key shares.
+func (w *world) level2() {
+	w.do("root", "POST /v1/account-aliases", `{"account_alias":"the-world"}`)
+	for _, value := range []string{"destroyed", "hidden", "current"} {
+		w.do("root", "POST /v1/secrets/kv%2Fshop/value", `{"value":%s}`, []byte(`{"is":"`+value+`"}`))
+	}
+	w.do("root", "PUT /v1/secrets/kv%2Fshop", `{"max_versions":5,"metadata":{"of":"the shop"}}`)
+	w.do("root", "POST /v1/secrets/kv%2Fshop/destroy-versions", `{"versions":[1]}`)
+	w.do("root", "POST /v1/secrets/kv%2Fshop/delete-versions", `{"versions":[2]}`)
+	rekey := w.do("operator", "POST /v1/sys/rekey", `{"shares":5,"threshold":3,"key_shares":%s}`, w.c.Shares)
+	w.c.Shares = nil
+	for _, share := range rekey.in.(map[string]any)["shares"].([]any) {
+		w.c.Shares = append(w.c.Shares, share.(string))
+	}
+	w.do("operator", "POST /v1/sys/rekey/finish", `{"key_shares":%s}`, w.c.Shares)
+
+	// The secret has made a managed key, so the earlier lists of keys and aliases are asked for again.
+	w.Questions = slices.DeleteFunc(w.Questions, func(q question) bool {
+		return q.Region == "" && (q.Call == "GET /v1/keys" || q.Call == "GET /v1/aliases")
+	})
+	for _, call := range []string{"keys", "aliases", "account-aliases", "secrets", "secrets/kv%2Fshop",
+		"secrets/kv%2Fshop/value", "secrets/kv%2Fshop/value?version=1", "secrets/kv%2Fshop/value?version=2"} {
+		w.ask("root", "GET /v1/"+call, "")
+	}
 }
 
 // arn is that of something of the account, "user/ann".

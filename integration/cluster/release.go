@@ -12,8 +12,14 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/released"
 )
 
-// Release1 is the commit of release 1, whose formats and outside every later release keeps.
-const Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
+// The commits of the releases, whose formats and public interfaces every later release keeps.
+const (
+	Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
+	Release2 = "35f0dffa2f17c49c54e2611e2f4922d3cb75071c"
+)
+
+// Commits has the commit of each release, by its number.
+var Commits = map[int]string{1: Release1, 2: Release2}
 
 // ErrNoHistory says that an earlier release cannot be built from this copy of the source.
 var ErrNoHistory = errors.New("the source of an earlier release is missing")

@@ -1,6 +1,7 @@
-// Package released has what release 1 promised to its users, as plain text in release1/: what programs, scripts, dashboards and
-// configurations may rely on for ever. Tests of the packages concerned compare it with what they offer. Additions are free; whatever is
-// gone, renamed or narrower fails. The Go API is checked by compiling api/client/release1_test.go. Everything else is internal.
+// Package released has what each release promised to its users, as plain text in release1/ and release2/: what
+// programs, scripts, dashboards and configurations may rely on for ever. Tests of the packages concerned compare it
+// with what they offer. Additions are free; whatever is gone, renamed or narrower fails. The Go API is checked by
+// compiling api/client/release1_test.go and release2_test.go. Everything else is internal.
 //
 // A line is one of
 //
@@ -9,9 +10,9 @@
 //	X needs: a b                   what a caller must give: nothing is added
 //	X is from: 1 to 4096           bounds of a number or length, which only become wider
 //
-// The texts were written by the same tests in a checkout of the release, with LOCKSTEP_RELEASED=write, and are not written again.
-// Correcting an answer that was wrong breaks no promise: corrected.txt has the line of release 1 and, indented on the next line, the
-// reason.
+// The texts were written by the same tests in a checkout of the release, with its number in LOCKSTEP_RELEASED, and are
+// not written again. Correcting an answer that was wrong breaks no promise: corrected.txt has the release's line and,
+// indented on the next line, the reason.
 package released
 
 import (
@@ -25,13 +26,24 @@ import (
 	"testing"
 )
 
-// Hold fails the test where now, the lines of today, breaks the text of that name.
+// Last is the number of the last release.
+const Last = 2
+
+// Hold fails the test where now, the lines of today, breaks any release's text of that name.
 func Hold(t *testing.T, name string, now []string) {
 	t.Helper()
+	for release := 1; release <= Last; release++ {
+		HoldRelease(t, release, name, now)
+	}
+}
+
+// HoldRelease is Hold for one release.
+func HoldRelease(t *testing.T, release int, name string, now []string) {
+	t.Helper()
 	dir := filepath.Join(Source(t), "integration", "released")
-	path := filepath.Join(dir, "release1", name+".txt")
+	path := filepath.Join(dir, fmt.Sprint("release", release), name+".txt")
 	now = slices.Compact(slices.Sorted(slices.Values(now)))
-	if os.Getenv("LOCKSTEP_RELEASED") == "write" {
+	if os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(release) {
 		if err := os.WriteFile(path, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +51,7 @@ func Hold(t *testing.T, name string, now []string) {
 	corrected := lines(t, filepath.Join(dir, "corrected.txt"))
 	then := slices.DeleteFunc(lines(t, path), func(line string) bool { return slices.Contains(corrected, line) })
 	for _, broken := range Broken(then, now) {
-		t.Errorf("release 1 promised that %s", broken)
+		t.Errorf("release %d promised that %s", release, broken)
 	}
 }
 

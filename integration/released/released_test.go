@@ -8,9 +8,15 @@ import (
 	"testing"
 )
 
-// What release 1 promised does not become less by a line that goes out of its texts. What was wrong in it stands in corrected.txt.
+// The texts of a release never change. What was wrong in them stands in corrected.txt.
 func TestTextsStay(t *testing.T) {
-	files, err := filepath.Glob("release1/*.txt")
+	textsStay(t, "release1", "397d75ed2e55db3447a826a90c907bf7eb33ddc43331f66a67e943301064253d")
+	textsStay(t, "release2", "acfe6c40a9cea34d8b0c14b8cd7680037452d088808ebf35caf880dd0df58e9f")
+}
+
+func textsStay(t *testing.T, release, digest string) {
+	t.Helper()
+	files, err := filepath.Glob(release + "/*.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,8 +28,8 @@ func TestTextsStay(t *testing.T) {
 		}
 		fmt.Fprintf(all, "%s %x\n", file, sha256.Sum256(text))
 	}
-	if got := fmt.Sprintf("%x", all.Sum(nil)); got != "397d75ed2e55db3447a826a90c907bf7eb33ddc43331f66a67e943301064253d" {
-		t.Errorf("the texts in release1 are not those of the release: take them from the history again (%s)", got)
+	if got := fmt.Sprintf("%x", all.Sum(nil)); got != digest {
+		t.Errorf("the texts in %s are not those of the release: take them from the history again (%s)", release, got)
 	}
 }
 

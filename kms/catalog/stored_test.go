@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"fmt"
+	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -30,12 +32,22 @@ func fieldsOf(t reflect.Type, all map[string]bool) {
 	}
 }
 
-// Nodes of release 1 refuse a record, token or seal configuration with a field that they do not know, and cannot use keys of a spec,
-// or heed a setting, that they do not know. testdata/release1.txt has what they know; the table of package level has the rest.
+// A node refuses a record, token or seal configuration with a field that it does not know, and cannot use a key spec or
+// heed a setting that it does not know. testdata has what each release knows; anything else needs a higher level.
 func TestWhatIsStoredHasALevel(t *testing.T) {
+	for release := uint32(1); release <= 2; release++ {
+		t.Run(fmt.Sprint("release", release), func(t *testing.T) { storedSince(t, release) })
+	}
+}
+
+// storedSince compares what is stored today with what a release knows.
+func storedSince(t *testing.T, release uint32) {
+	later := func(has func(*level.Feature) bool) bool {
+		return slices.ContainsFunc(level.Table, func(f *level.Feature) bool { return f.Level > release && has(f) })
+	}
 	now := map[string]bool{}
 	for _, kind := range fsm.Kinds() {
-		if body, ok := newBody(kind); ok && !slices.ContainsFunc(level.Table, func(f *level.Feature) bool { return slices.Contains(f.Records, kind) }) {
+		if body, ok := newBody(kind); ok && !later(func(f *level.Feature) bool { return slices.Contains(f.Records, kind) }) {
 			fieldsOf(reflect.TypeOf(body), now)
 		}
 	}
@@ -49,14 +61,21 @@ func TestWhatIsStoredHasALevel(t *testing.T) {
 	for name := range kms.Settings {
 		now["setting "+name] = true
 	}
-	text, err := os.ReadFile("testdata/release1.txt")
+	file := fmt.Sprintf("testdata/release%d.txt", release)
+	if os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(release) {
+		lines := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"
+		if err := os.WriteFile(file, []byte(lines), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	then := strings.Split(strings.TrimSpace(string(text)), "\n")
 	for _, known := range then {
 		if !now[known] {
-			t.Errorf("data of release 1 has %s, which is gone or has another key", known)
+			t.Errorf("data of release %d has %s, which is gone or has another key", release, known)
 		}
 	}
 	for stored := range now {
@@ -64,9 +83,10 @@ func TestWhatIsStoredHasALevel(t *testing.T) {
 		if !strings.HasPrefix(name, "key spec ") && !strings.HasPrefix(name, "setting ") {
 			name, _, _ = strings.Cut(stored, " ")
 		}
-		leveled := slices.ContainsFunc(level.Table, func(f *level.Feature) bool { return slices.Contains(f.Fields, name) || slices.Contains(f.Values, name) })
+		leveled := later(func(f *level.Feature) bool { return slices.Contains(slices.Concat(f.Fields, f.Values), name) })
 		if leveled == slices.Contains(then, stored) {
-			t.Errorf("release 1 does not know %q: name it in a feature of level/table.go, among its Fields or Values, and write it only after View.Allow", name)
+			t.Errorf("release %d does not know %q: name it among the Fields or Values of a feature of a higher level "+
+				"in level/table.go, and write it only after View.Allow", release, name)
 		}
 	}
 }
