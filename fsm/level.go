@@ -13,7 +13,7 @@ import (
 // it meets anything that the level allows; the first release does since it does not know the kind.
 const (
 	FirstLevel  = 1
-	NewestLevel = 2 // the highest that this release knows
+	NewestLevel = 3 // the highest that this release knows
 )
 
 // LevelID is the id of the record that says that a level was taken.
