@@ -16,10 +16,16 @@ var Advice = map[string]string{
 	"audit_files":      "look at the disk and the permissions of the audit directory; the log names the file",
 	"audit_unreadable": "the log of such a node names the file; keep it, and look what is damaged: 'lockstep audit verify FILE'",
 	"space":            "free space, or set audit.retain or audit.retain_size: a node whose disk is full answers nothing",
-	"certificate":      "put a renewed certificate in the place of the old one: 'lockstep cert node --help'",
+	"certificate":      "renew it, also if it has expired, and replace the file: 'lockstep cert renew FILE --ca DIR'",
 	"overdue":          "look at the leader's log, and whether the nodes' clocks agree",
 	"deletion":         "if the key is still needed: 'lockstep key cancel-deletion {}'",
 	"unreadable":       "keep every data directory, and look for the records in the node's log",
+
+	"no_leader": "bring the missing nodes or the network back. Only if most voters have lost their data for good: " +
+		"stop all nodes, keep every data directory, and follow docs/operations/lost-majority.md, which begins with " +
+		"'lockstep operator recover --dry-run --data-dir DIR'",
+	"needed": "look whether the missing nodes run and what their logs say, and keep their data directories",
+	"unwell": "look whether {} runs and what its log says",
 
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
 		"'lockstep operator reset-key-policy KEY'",

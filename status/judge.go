@@ -30,7 +30,7 @@ func (r *Report) Judge(now time.Time) {
 	for _, n := range r.Nodes {
 		h := n.Health
 		if h == nil {
-			r.Warn("unreachable", "%s does not answer: %s", n.Addr, n.Error)
+			r.judgeSilent(n)
 			continue
 		}
 		r.Serves, r.Writes = r.Serves || h.CanServeCrypto, r.Writes || h.CanWrite
@@ -67,6 +67,7 @@ func (r *Report) Judge(now time.Time) {
 	if r.Serves && !r.Writes {
 		r.Warn("no_quorum", "no node takes %s", "changes")
 	}
+	r.judgeLeaderless()
 	if r.Members > len(r.Nodes) {
 		r.Warn("addresses", "the cluster has %d members and only %d addresses were asked", r.Members, len(r.Nodes))
 	}
@@ -184,6 +185,9 @@ func (r *Report) JudgeMembers(members []kms.Member) *Bearing {
 	b := Bears(members, "")
 	if b.MayFail <= 0 {
 		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
+		if b.MayFail < 0 { // without a majority no node can be added
+			r.adviseAs("needed")
+		}
 	}
 	return &b
 }

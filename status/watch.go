@@ -81,7 +81,7 @@ func (w *Watch) Judge(members []kms.Member, reports [][]byte) *kms.ClusterStatus
 	for i, n := range a.Nodes {
 		judged[i] = n.Member
 	}
-	a.MayFail = Bears(judged, "").MayFail
+	a.MayFail = r.JudgeMembers(judged).MayFail
 	a.Serves, a.Writes, a.Findings, a.Keys, a.Level, a.Backup = r.Serves, r.Writes, r.Findings, r.Keys, r.Level, r.Backup
 	return a
 }

@@ -13,6 +13,26 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
+// The console says "All is well" when there are no findings.
+func TestWatchWarnsOfTwoVoters(t *testing.T) {
+	for want, names := range map[string][]string{"bearing": {"a", "b"}, "": {"a", "b", "c"}} {
+		var w *Watch
+		var reports [][]byte
+		for _, name := range names {
+			health := wire.HealthAnswer{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true}
+			w = NewWatch(func() wire.HealthAnswer { return health }, func() []*dto.MetricFamily { return nil }, time.Now)
+			report, err := w.Report()
+			if err != nil {
+				t.Fatal(err)
+			}
+			reports = append(reports, report)
+		}
+		if got := checks(w.Judge(voters(names...), reports).Findings); got != want {
+			t.Errorf("%d voters: %q, want %q", len(names), got, want)
+		}
+	}
+}
+
 func TestWatch(t *testing.T) {
 	now, asked := time.Unix(1_800_000_000, 0), 0
 	watch := func(name string) *Watch {
@@ -37,15 +57,16 @@ lockstep_unreadable_records 1
 		now, asked = now.Add(later), asked+more
 		ofA, _ := a.Report()
 		ofB, _ := b.Report()
-		return a.Judge([]kms.Member{{Name: "a", Healthy: true}, {Name: "b", Healthy: true}, {Name: "sealed", Healthy: true, Sealed: true}, {Name: "silent", Healthy: true}},
-			[][]byte{ofA, ofB, []byte("nonsense")})
+		members := voters("a", "b", "sealed", "silent")
+		members[2].Sealed = true
+		return a.Judge(members, [][]byte{ofA, ofB, []byte("nonsense")})
 	}
 	judge(0, 10)
 	s := judge(time.Minute, 4)
 	if m := s.Minutes[58]; m.Requests != 26 || m.Refused != 4 || m.Failed != 2 || m.P50Seconds != .5 || s.Minutes[59].Requests != 8 {
 		t.Errorf("%+v", s.Minutes[58:])
 	}
-	if !slices.EqualFunc(s.Findings, []string{"unreadable", "unreadable", "sealed", "unreachable"}, func(f kms.Finding, check string) bool { return f.Check == check }) || s.Nodes[3].Member.Healthy {
+	if checks(s.Findings) != "unreadable unreadable sealed unreachable bearing" || s.Nodes[3].Member.Healthy {
 		t.Errorf("%+v of %+v", s.Findings, s.Nodes)
 	}
 	if s = judge(59*time.Minute, 0); s.Minutes[0].Requests != 8 || len(a.minutes) != 2 {

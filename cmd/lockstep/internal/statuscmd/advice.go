@@ -37,6 +37,7 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 	if answer, err := to.Members(ctx); err != nil {
 		d.Hidden = append(d.Hidden, "votes, and how many nodes may fail: "+cli.OneLine(err))
 	} else {
+		r.JudgeUnasked(answer.Members)
 		d.Bearing = r.JudgeMembers(answer.Members)
 		if added, err := to.GetAutoUnseal(ctx); err == nil {
 			r.JudgeUnsealKeys(added.Keys, answer.Members)

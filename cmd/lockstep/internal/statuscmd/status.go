@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/status"
 )
 
@@ -22,6 +23,7 @@ func (c *commands) status() *cobra.Command {
 		Use: "status", Short: "Show the cluster at a glance, and what is wrong with it", Args: cobra.NoArgs,
 		Long: `Shows each node's role, health, lease, lag, audit trail, disks, keys and backups, and warns about problems.
 Health needs no identity. The details from metrics need the nodes' metrics_token, except on development nodes.
+With an identity that may list the members, it also warns of those whose address was not given.
 Exit status 1 when no node can serve cryptography. For just health and unseal progress, use
 'lockstep operator status'.`,
 		Example: "  lockstep status\n  LOCKSTEP_METRICS_TOKEN=... lockstep status -o json",
@@ -31,7 +33,15 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 				return err
 			}
 			r.Judge(time.Now())
-			if err := c.Print(r, func(w io.Writer) { reportTable(w, r) }); err != nil {
+			members := c.members(cmd.Context(), r)
+			r.JudgeUnasked(members)
+			err = c.Print(r, func(w io.Writer) {
+				reportTable(w, r)
+				if members == nil && r.Members == 0 {
+					fmt.Fprint(w, "\n"+membersUnknown)
+				}
+			})
+			if err != nil {
 				return err
 			}
 			if !r.Serves {
@@ -40,7 +50,43 @@ Exit status 1 when no node can serve cryptography. For just health and unseal pr
 			return nil
 		},
 	}
-	return c.tokenFlag(cli.Calls(cmd, "Health", "SealStatus", "Metrics"))
+	return c.tokenFlag(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers"))
+}
+
+const membersUnknown = `Only these addresses were asked, so other members may be down. Name every node
+in --addr, or use an identity that may run 'lockstep operator members'.
+`
+
+// membersTime bounds the wait for the members, which a node without a leader tells only after it has looked for one.
+const membersTime = 8 * time.Second
+
+// members returns the cluster's members, or nil if they are not told. Without an identity it does not ask, since
+// every refusal would be on the audit trail.
+func (c *commands) members(ctx context.Context, r *status.Report) []kms.Member {
+	cfg, err := c.ClientConfig()
+	if err != nil || cfg.AccessKeyID == "" && len(cfg.TLS.Certificates) == 0 {
+		return nil
+	}
+	var unsealed []string
+	for _, n := range r.Nodes {
+		if h := n.Health; h != nil && h.Initialized && !h.Sealed {
+			unsealed = append(unsealed, n.Addr)
+		}
+	}
+	if len(unsealed) == 0 {
+		return nil
+	}
+	to, err := c.ConnectTo(unsealed)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, membersTime)
+	defer cancel()
+	answer, err := to.Members(ctx)
+	if err != nil {
+		return nil
+	}
+	return answer.Members
 }
 
 // ask asks every address for all there is.

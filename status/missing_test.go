@@ -1,0 +1,69 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+func voters(names ...string) (all []kms.Member) {
+	for _, name := range names {
+		all = append(all, kms.Member{Name: name, APIAddr: "https://" + name, Voter: true, Healthy: true})
+	}
+	return all
+}
+
+func checks(findings []kms.Finding) string {
+	var all []string
+	for _, f := range findings {
+		all = append(all, f.Check)
+	}
+	return strings.Join(all, " ")
+}
+
+// besideSilent judges a node with this health, and one at https://b that fails with this error.
+func besideSilent(h *wire.HealthAnswer, failure string) *Report {
+	r := &Report{Nodes: []*Reported{
+		{Node: Node{Addr: "https://balancer", Health: h}}, {Node: Node{Addr: "https://b", Error: failure}}}}
+	r.Judge(time.Unix(1, 0))
+	return r
+}
+
+func TestAdviceForMissingNodes(t *testing.T) {
+	const expired = "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"
+	led := &wire.HealthAnswer{Initialized: true, LeaderName: "c"}
+	for name, tt := range map[string]struct {
+		health             *wire.HealthAnswer
+		failure, want, not string
+	}{
+		"a leader":      {led, "refused", "operator remove", "recover"},
+		"no leader":     {&wire.HealthAnswer{Initialized: true}, "refused", "operator recover", "remove"},
+		"sealed, alone": {&wire.HealthAnswer{Initialized: true, Sealed: true}, "refused", "operator recover", "remove"},
+		"forming":       {&wire.HealthAnswer{}, "refused", "keep their data", "recover"},
+		"no answer":     {nil, "refused", "keep their data", "remove"},
+		"expired":       {led, expired, "cert renew", "remove"},
+	} {
+		got := fmt.Sprint(besideSilent(tt.health, tt.failure).Findings)
+		if !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
+			t.Errorf("%s: want %q and not %q in %s", name, tt.want, tt.not, got)
+		}
+	}
+	r, members := &Report{}, voters("a", "b")
+	members[1].Healthy = false
+	if r.JudgeMembers(members); checks(r.Findings) != "bearing" || strings.Contains(r.Findings[0].Advice, "allow") {
+		t.Errorf("without a majority: %v", r.Findings)
+	}
+}
+
+func TestUnaskedMembers(t *testing.T) {
+	r := besideSilent(&wire.HealthAnswer{Name: "a", Initialized: true, Leader: true, Sealed: true}, "refused")
+	members := voters("a", "b", "c", "d", "e")
+	members[0].Sealed, members[1].Healthy, members[2].Healthy, members[3].Sealed = true, false, false, true
+	if r.JudgeUnasked(members); checks(r.Findings) != "sealed unreachable unwell sealed" {
+		t.Errorf("%v", r.Findings)
+	}
+}
