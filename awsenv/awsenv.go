@@ -1,18 +1,18 @@
 // Package awsenv reads how to reach AWS's services, and others with the same API, from the variables that AWS's own tools use.
 //
-// It promises that credentials come from the environment alone: it asks no file, no machine's role and no metadata address.
+// It promises that credentials come from the variables, a web identity token file or a profile. It never asks the
+// machine's or the container's metadata address.
 package awsenv
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"io/fs"
+	"net"
 	"net/http"
+	"net/url"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 
 	"github.com/lockstep-kms/lockstep/text"
@@ -31,14 +31,20 @@ func (env Env) Endpoint(service string) string {
 	return cmp.Or(env("AWS_ENDPOINT_URL_"+service), env("AWS_ENDPOINT_URL"))
 }
 
-// Retrieve implements aws.CredentialsProvider. Without credentials the error is fs.ErrPermission.
-func (env Env) Retrieve(context.Context) (aws.Credentials, error) {
-	c := aws.Credentials{AccessKeyID: env("AWS_ACCESS_KEY_ID"), SecretAccessKey: env("AWS_SECRET_ACCESS_KEY"), SessionToken: env("AWS_SESSION_TOKEN")}
-	if !c.HasKeys() {
-		return c, fmt.Errorf("%w: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set", fs.ErrPermission)
+// checkEndpoint refuses the URL of a service that gets or gives secrets, unless it has TLS or is on this machine.
+func checkEndpoint(service, endpoint string) error {
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
+		return fmt.Errorf("AWS_ENDPOINT_URL_%s is no URL such as https://kms.example.com:8200", service)
 	}
-	return c, nil
+	if u.Scheme == "http" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
+		return fmt.Errorf("AWS_ENDPOINT_URL_%s: keys do not travel over plain HTTP; use https", service)
+	}
+	return nil
 }
+
+// noRedirect keeps a client from following a redirect, which would take a key or a token to somebody else.
+func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // Client returns a client that trusts the CAs of AWS_CA_BUNDLE, or the machine's.
 func (env Env) Client() (*awshttp.BuildableClient, error) {

@@ -9,12 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -24,7 +24,8 @@ const patience = 10 * time.Second // with one call
 
 // KMS makes signed calls to AWS KMS, or to what speaks like it.
 type KMS struct {
-	Endpoint string
+	Endpoint    string
+	Credentials aws.CredentialsProvider
 
 	region    string
 	maxAnswer int64
@@ -35,18 +36,15 @@ type KMS struct {
 // KMS returns a client for a region that takes answers of less than maxAnswer bytes. It does not connect.
 func (env Env) KMS(region string, maxAnswer int64) (*KMS, error) {
 	k := &KMS{Endpoint: env.Endpoint("KMS"), region: region, maxAnswer: maxAnswer, env: env}
+	k.Credentials = env.Credentials()
 	if k.Endpoint == "" {
 		k.Endpoint = "https://kms." + region + ".amazonaws.com"
 		if strings.HasPrefix(region, "cn-") {
 			k.Endpoint += ".cn"
 		}
 	}
-	u, err := url.Parse(k.Endpoint)
-	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, errors.New("AWS_ENDPOINT_URL_KMS is no URL such as https://kms.example.com:8200")
-	}
-	if ip := net.ParseIP(u.Hostname()); u.Scheme == "http" && u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return nil, errors.New("AWS_ENDPOINT_URL_KMS: keys do not travel over plain HTTP; use https")
+	if err := checkEndpoint("KMS", k.Endpoint); err != nil {
+		return nil, err
 	}
 	return k, nil
 }
@@ -67,8 +65,7 @@ func (k *KMS) client(keepAlive bool) (*http.Client, error) {
 	}
 	transport := client.GetTransport()
 	transport.DisableKeepAlives = !keepAlive
-	// A redirect would take the key to somebody else.
-	return &http.Client{Transport: transport, Timeout: patience, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
+	return &http.Client{Transport: transport, Timeout: patience, CheckRedirect: noRedirect}, nil
 }
 
 // Do sends a request as it is.
@@ -93,7 +90,7 @@ func (k *KMS) Call(ctx context.Context, operation string, request, answer any) e
 	}
 	q.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	q.Header.Set("X-Amz-Target", "TrentService."+operation)
-	credentials, err := k.env.Retrieve(ctx)
+	credentials, err := k.Credentials.Retrieve(ctx)
 	if err != nil {
 		return err
 	}

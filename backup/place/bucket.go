@@ -30,6 +30,7 @@ const Scheme = "s3://"
 const (
 	piece    = 8 << 20         // bytes of one request; 10,000 of them are the largest file
 	patience = 5 * time.Minute // with one request, its repetitions included
+	glance   = 64 << 10        // bytes of a read that does not continue the one before
 	again    = 3               // times that a piece is asked for which arrives cut off
 )
 
@@ -39,6 +40,7 @@ type Bucket struct {
 	bucket   string
 	prefix   string // "" or ending with a slash
 	patience time.Duration
+	crc      bool // uploads carry CRC32 checksums
 }
 
 // NewBucket returns the place at a URL. How to reach it and with which credentials, the environment says.
@@ -56,17 +58,18 @@ func NewBucket(at string, env awsenv.Env) (*Bucket, error) {
 		return nil, err
 	}
 	o := s3.Options{
-		Region: env.Region(), Credentials: env, HTTPClient: client,
+		Region: env.Region(), Credentials: env.Credentials(), HTTPClient: client,
 		// Other makers' stores refuse the checksums that AWS's SDK adds by default. What is stored is read back anyway.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired, ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired,
 	}
-	if strings.EqualFold(env("AWS_REQUEST_CHECKSUM_CALCULATION"), "when_supported") { // buckets with Object Lock ask for them
-		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenSupported
-	}
+	b.crc = strings.EqualFold(env("AWS_REQUEST_CHECKSUM_CALCULATION"), "when_supported")
 	if endpoint := env.Endpoint("S3"); endpoint != "" {
-		o.BaseEndpoint, o.UsePathStyle = &endpoint, true
+		o.BaseEndpoint = &endpoint
 	}
-	b.client = s3.New(o)
+	if o.UsePathStyle, err = pathStyle(env); err != nil {
+		return nil, err
+	}
+	b.client = s3.New(o, func(o *s3.Options) { o.HTTPSignerV4 = signer{o.HTTPSignerV4} })
 	return b, nil
 }
 
@@ -90,6 +93,9 @@ func (b *Bucket) explain(name string, err error) error {
 	var said smithy.APIError
 	if errors.As(err, &said) {
 		r.says = strings.TrimSuffix(said.ErrorCode()+": "+said.ErrorMessage(), ": ")
+		if remedy := remedies[said.ErrorCode()]; remedy != "" {
+			r.says += " (" + remedy + ")"
+		}
 	}
 	var answer *awshttp.ResponseError
 	if errors.As(err, &answer) {
@@ -98,6 +104,8 @@ func (b *Bucket) explain(name string, err error) error {
 			r.kind = fs.ErrNotExist
 		case http.StatusForbidden, http.StatusUnauthorized:
 			r.kind = fs.ErrPermission
+		case http.StatusPreconditionFailed:
+			r.kind = fs.ErrExist
 		}
 	}
 	return r
@@ -166,34 +174,48 @@ func (u *upload) Write(p []byte) (n int, err error) {
 // send sends the next piece.
 func (u *upload) send() error {
 	if u.id == nil {
-		begun, err := call(u.ctx, u.Bucket, u.name, u.client.CreateMultipartUpload, &s3.CreateMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name)})
+		in := &s3.CreateMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name)}
+		if u.crc { // The store refuses a part with a checksum that the upload has not announced.
+			in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32
+		}
+		begun, err := call(u.ctx, u.Bucket, u.name, u.client.CreateMultipartUpload, in)
 		if err != nil {
 			return err
 		}
 		u.id = begun.UploadId
 	}
 	number := aws.Int32(int32(len(u.parts) + 1))
-	sent, err := call(u.ctx, u.Bucket, u.name, u.client.UploadPart,
-		&s3.UploadPartInput{Bucket: &u.bucket, Key: u.key(u.name), UploadId: u.id, PartNumber: number, Body: bytes.NewReader(u.next)})
+	in := &s3.UploadPartInput{Bucket: &u.bucket, Key: u.key(u.name), UploadId: u.id, PartNumber: number,
+		Body: bytes.NewReader(u.next)}
+	in.ContentMD5, in.ChecksumCRC32 = u.checksums(u.next)
+	sent, err := call(u.ctx, u.Bucket, u.name, u.client.UploadPart, in)
 	if err != nil {
 		return err
 	}
-	u.parts = append(u.parts, types.CompletedPart{PartNumber: number, ETag: sent.ETag, ChecksumCRC32: sent.ChecksumCRC32})
+	u.parts = append(u.parts, types.CompletedPart{PartNumber: number, ETag: sent.ETag, ChecksumCRC32: in.ChecksumCRC32})
 	u.next = u.next[:0]
 	return nil
 }
 
 func (u *upload) finish() error {
 	if u.id == nil {
-		_, err := call(u.ctx, u.Bucket, u.name, u.client.PutObject, &s3.PutObjectInput{Bucket: &u.bucket, Key: u.key(u.name), Body: bytes.NewReader(u.next)})
-		return err
+		return ifAbsent(func(ifNoneMatch *string) error {
+			in := &s3.PutObjectInput{Bucket: &u.bucket, Key: u.key(u.name), Body: bytes.NewReader(u.next)}
+			in.ContentMD5, in.ChecksumCRC32 = u.checksums(u.next)
+			in.IfNoneMatch = ifNoneMatch
+			_, err := call(u.ctx, u.Bucket, u.name, u.client.PutObject, in)
+			return err
+		})
 	}
 	if err := u.send(); err != nil {
 		return err
 	}
-	_, err := call(u.ctx, u.Bucket, u.name, u.client.CompleteMultipartUpload, &s3.CompleteMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name), UploadId: u.id,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: u.parts}})
-	return err
+	return ifAbsent(func(ifNoneMatch *string) error {
+		in := &s3.CompleteMultipartUploadInput{Bucket: &u.bucket, Key: u.key(u.name), UploadId: u.id,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: u.parts}, IfNoneMatch: ifNoneMatch}
+		_, err := call(u.ctx, u.Bucket, u.name, u.client.CompleteMultipartUpload, in)
+		return err
+	})
 }
 
 // abort drops the pieces that were sent, also when the node stops.
@@ -224,8 +246,24 @@ func (b *Bucket) List(ctx context.Context) (all []File, err error) {
 	}
 }
 
+func (b *Bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, error) {
+	return call(ctx, b, name, b.client.HeadObject, &s3.HeadObjectInput{Bucket: &b.bucket, Key: b.key(name)})
+}
+
+// size returns the size of a file. Where only a prefix may be listed, Ceph answers 403 for a key that is missing, so
+// the listing decides then.
 func (b *Bucket) size(ctx context.Context, name string) (int64, error) {
-	head, err := call(ctx, b, name, b.client.HeadObject, &s3.HeadObjectInput{Bucket: &b.bucket, Key: b.key(name)})
+	head, err := b.head(ctx, name)
+	if errors.Is(err, fs.ErrPermission) || unsupported(err) {
+		files, failed := b.List(ctx)
+		if failed != nil {
+			return 0, failed // The answer to a listing has a reason, which the answer to a HEAD lacks.
+		}
+		if !slices.ContainsFunc(files, func(f File) bool { return f.Name == name }) {
+			at := Scheme + b.bucket + "/" + b.prefix + name
+			return 0, &refusal{at: at, says: "it does not exist", kind: fs.ErrNotExist}
+		}
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -265,8 +303,12 @@ func (o *object) ReadAt(p []byte, off int64) (n int, err error) {
 		if from >= o.size {
 			return n, io.EOF
 		}
-		if start := from / piece * piece; o.last == nil || o.at != start {
-			if o.last, err = o.read(start, min(start+piece, o.size)); err != nil {
+		if end := o.at + int64(len(o.last)); from < o.at || from >= end {
+			start, length := from/glance*glance, int64(glance)
+			if from == end && o.last != nil {
+				start, length = from, piece
+			}
+			if o.last, err = o.read(start, min(start+length, o.size)); err != nil {
 				return n, err
 			}
 			o.at = start

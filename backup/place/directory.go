@@ -137,6 +137,12 @@ func (d Directory) Remove(_ context.Context, name string) error {
 	return os.Remove(filepath.Join(d.Path, name))
 }
 
+// Purge implements Place.
+func (d Directory) Purge(ctx context.Context, name string) error { return d.Remove(ctx, name) }
+
+// Hidden implements Place.
+func (Directory) Hidden(context.Context) ([]string, error) { return nil, nil }
+
 // Sweep implements Place.
 func (d Directory) Sweep(ctx context.Context, mine func(string) bool) error {
 	all, err := d.List(ctx)

@@ -17,7 +17,12 @@ type Place interface {
 	// List returns what is there, in the order of the names.
 	List(ctx context.Context) ([]File, error)
 	Open(ctx context.Context, name string) (Content, error)
+	// Remove takes a file out of sight. A versioned bucket keeps its versions.
 	Remove(ctx context.Context, name string) error
+	// Purge removes a file, hidden or not, with all its versions. If one stays, the error wraps ErrKept.
+	Purge(ctx context.Context, name string) error
+	// Hidden returns the names of files that List does not show, although the place still has a version of them.
+	Hidden(ctx context.Context) ([]string, error)
 	// Sweep removes what is left of files that Put did not finish, of those whose names are mine. None of them may be under way.
 	Sweep(ctx context.Context, mine func(name string) bool) error
 }

@@ -64,4 +64,11 @@ type BackupAnswer struct {
 	Bytes          int64      `json:"bytes"`
 	OverdueSeconds float64    `json:"overdue_seconds"`   // for how long a newer one has been due
 	Failure        string     `json:"failure,omitempty"` // why the last attempt failed, unless a backup was made since
+
+	// AwaitsRelease says that the cluster was restored, and makes no backups before it is released.
+	AwaitsRelease bool `json:"awaits_release,omitempty"`
+	// Found is how many backups a node that is not initialized has found where its own would go.
+	Found int `json:"found,omitempty"`
+	// VersionsUnseen says that the bucket has versions which the node cannot list, so removed backups may remain.
+	VersionsUnseen bool `json:"versions_unseen,omitempty"`
 }

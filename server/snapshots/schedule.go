@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,7 +34,7 @@ const (
 // needs no other, whoever made it. So nodes with a place in common make one together, the leader first, and each node with a place of its own has all.
 //
 // It promises that the newest backup that was verified stays, and that it removes none but those that nodes of this cluster made by schedule since its
-// last restore.
+// last restore. A restored cluster makes none before it is released, because it may be a rehearsal.
 type Schedule struct {
 	Keeper *Keeper
 	Place  place.Place
@@ -49,6 +50,10 @@ type Schedule struct {
 	due    time.Time   // since when this node waits for the leader
 	failed int         // times, since the last success
 	read   backup.Name // the last one that was read back
+	// askedFor has the cluster and epoch for which the place was last asked.
+	askedFor backup.Name
+	// misdated has the backups that were seen with a date in the future, each with a time before it was really made.
+	misdated map[backup.Name]time.Time
 
 	mu     sync.Mutex
 	began  time.Time   // guarded by mu, as are those below: when Run did
@@ -58,6 +63,8 @@ type Schedule struct {
 	looked bool      // the place has said what is there
 	oldest time.Time // when the oldest backup was made that retain may remove; there is none before
 	kept   time.Time // the same of the others of this cluster, from before a restore
+	others int       // backups in the place, counted while this node belongs to no cluster
+	unseen bool      // the place has versions that this node cannot list
 }
 
 // What Tell is told of.
@@ -74,7 +81,12 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due := s.began
-	a := &ceremony.BackupAnswer{Bytes: s.bytes, Failure: s.why}
+	a := &ceremony.BackupAnswer{Bytes: s.bytes, Failure: s.why, Found: s.others, VersionsUnseen: s.unseen}
+	a.AwaitsRelease = s.awaitsRelease()
+	began := backup.Name{Epoch: s.Keeper.FSM.View().Epoch()}.Began()
+	if !due.IsZero() && began.After(due) && began.Before(time.Now()) {
+		due = began
+	}
 	if made := s.newest.Made; !made.IsZero() {
 		due = made.Truncate(s.Every).Add(s.Every)
 		a.Made = &made
@@ -83,6 +95,14 @@ func (s *Schedule) State() *ceremony.BackupAnswer {
 		a.OverdueSeconds = max(0, time.Since(due).Seconds())
 	}
 	return a
+}
+
+// awaitsRelease reports whether the state is a restore that was not released. Other holds do not stop backups: a
+// recovery begins an epoch of its own, without a staged snapshot.
+func (s *Schedule) awaitsRelease() bool {
+	v := s.Keeper.FSM.View()
+	restore, _ := v.Restored()
+	return v.Held() && restore.Parts > 0 && restore.Epoch == v.Epoch()
 }
 
 // reach notes from when the oldest backups are. Without a schedule there are none.
@@ -132,10 +152,18 @@ func (s *Schedule) Run(ctx context.Context) {
 func (s *Schedule) look(ctx context.Context, now time.Time) {
 	own := backup.Name{Cluster: s.Keeper.ClusterID(), Epoch: s.Keeper.FSM.View().Epoch(), Made: now.UTC().Truncate(time.Second), Node: s.Keeper.Name}
 	may, leads := s.Turn()
-	if own.Cluster == "" || now.Before(s.next) || s.has(own) || !may && now.Sub(s.asked) < askAgain {
+	may = may && !s.awaitsRelease()
+	if now.Before(s.asked) { // The clock was set back.
+		s.asked, s.next, s.due = time.Time{}, time.Time{}, time.Time{}
+	}
+	if now.Before(s.next) || s.has(own) || !may && now.Sub(s.asked) < askAgain && own.Same(s.askedFor) {
 		return
 	}
-	s.asked = now
+	s.asked, s.askedFor = now, own
+	if own.Cluster == "" {
+		s.countOthers(ctx)
+		return
+	}
 	files, err := s.ask(ctx, own)
 	if err == nil {
 		s.reread(ctx, own)
@@ -165,39 +193,43 @@ func (s *Schedule) look(ctx context.Context, now time.Time) {
 func (s *Schedule) has(own backup.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newest.Same(own) && !s.newest.Made.Before(own.Made.Truncate(s.Every))
+	return s.newest.Same(own) && !s.newest.Future(own.Made) && !s.newest.Made.Before(own.Made.Truncate(s.Every))
+}
+
+// countOthers counts the backups in the place of a node without a cluster, which then may be meant to be restored.
+func (s *Schedule) countOthers(ctx context.Context) {
+	files, err := s.Place.List(ctx)
+	if err != nil && ctx.Err() == nil {
+		s.Logger.WarnContext(ctx, "the place where backups go cannot be read", "error", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.others = 0
+	for _, f := range files {
+		if strings.HasSuffix(f.Name, backup.Suffix) {
+			s.others++
+		}
+	}
 }
 
 // ask lists the backups at the destination and notes the newest. It ignores backups that a wrong clock dated in the future.
-func (s *Schedule) ask(ctx context.Context, own backup.Name) (all []backup.Name, err error) {
+func (s *Schedule) ask(ctx context.Context, own backup.Name) (*stock, error) {
 	files, err := s.Place.List(ctx)
 	if err != nil {
 		return nil, err
 	}
+	st := s.takeStock(ctx, own, files)
+	s.noteReach(own, st)
 	var newest backup.Name
 	var bytes int64
-	oldest, kept := own.Made, time.Time{} // another node may make one right after this
 	for _, f := range files {
 		n, ok := backup.ParseName(f.Name)
-		switch {
-		case !ok || n.Cluster != own.Cluster:
-		case n.Same(own):
-			oldest = earlier(oldest, n.Made)
-		default:
-			kept = earlier(kept, n.Made)
-		}
-		if ok && n.Same(own) && !n.Made.After(own.Made.Add(time.Minute)) {
-			all = append(all, n)
-			if n.Made.After(newest.Made) {
-				newest, bytes = n, f.Size
-			}
+		if _, misdated := s.misdated[n]; ok && n.Same(own) && !misdated && n.Made.After(newest.Made) {
+			newest, bytes = n, f.Size
 		}
 	}
 	s.note(newest, bytes)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.looked, s.oldest, s.kept = true, oldest, kept
-	return all, nil
+	return st, nil
 }
 
 // reread reads the newest backup if this node made it before its start: it may have been killed before it had read it back. One that cannot be read
@@ -268,7 +300,7 @@ func (s *Schedule) note(newest backup.Name, bytes int64) {
 	if newest.Made.After(s.newest.Made) {
 		s.why = ""
 	}
-	s.newest, s.bytes = newest, bytes
+	s.newest, s.bytes, s.others = newest, bytes, 0
 }
 
 // save makes a backup, which counts once it was read back.
@@ -333,31 +365,4 @@ func reason(err error) string {
 		return "what was written could not be read back"
 	}
 	return "the node's log says why"
-}
-
-// retain removes old backups, after a newer one was verified.
-func (s *Schedule) retain(ctx context.Context, made backup.Name, all []backup.Name) {
-	oldest := made.Made
-	defer func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.oldest = oldest
-	}()
-	for _, n := range all {
-		if s.Retain == 0 || made.Made.Sub(n.Made) <= s.Retain {
-			oldest = earlier(oldest, n.Made)
-			continue
-		}
-		err := s.Place.Remove(ctx, n.String())
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			oldest = earlier(oldest, n.Made)
-		}
-		switch {
-		case err == nil:
-			s.Tell(EventRemoved, n.String())
-			s.Logger.InfoContext(ctx, "an old backup was removed", "file", n.String())
-		case !errors.Is(err, fs.ErrNotExist): // else another node was first
-			s.Logger.WarnContext(ctx, "an old backup could not be removed", "file", n.String(), "error", err)
-		}
-	}
 }

@@ -25,11 +25,14 @@ const (
 type awsSource struct{ service *awsenv.KMS }
 
 func newAWSSource(env awsenv.Env) (*awsSource, error) {
-	if _, err := env.Retrieve(context.Background()); err != nil {
-		return nil, errors.New(`AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set; for a profile, run: eval "$(aws configure export-credentials --format env)"`)
-	}
 	service, err := env.KMS(env.Region(), awsMaxAnswer)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := service.Credentials.Retrieve(context.Background()); errors.Is(err, awsenv.ErrNoCredentials) {
+		return nil, errors.New(`AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set; for a profile, run: ` +
+			`eval "$(aws configure export-credentials --format env)"`)
+	} else if err != nil {
 		return nil, err
 	}
 	return &awsSource{service}, service.KeepConnections()

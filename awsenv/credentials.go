@@ -1,0 +1,189 @@
+package awsenv
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+const (
+	renewAhead    = 5 * time.Minute // Credentials are renewed this long before they expire.
+	rereadAfter   = time.Minute     // Credentials without an expiry are read again, because a file may be replaced.
+	renewTimeout  = time.Minute
+	maxCredential = 1 << 20 // bytes of a token, of a file of profiles, and of a program's output
+)
+
+// ErrNoCredentials says that no source of credentials is configured.
+var ErrNoCredentials = errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set, nor is " +
+	"AWS_WEB_IDENTITY_TOKEN_FILE, and no profile has credentials")
+
+// Credentials returns credentials that renew themselves. They come from the first of these that is configured: the
+// access key in the variables, a web identity token file, the profile. Every error wraps fs.ErrPermission.
+func (env Env) Credentials() aws.CredentialsProvider {
+	return aws.NewCredentialsCache(aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
+		ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+		defer cancel()
+		c, err := env.retrieve(ctx)
+		switch {
+		case errors.Is(err, ErrNoCredentials):
+			return c, fmt.Errorf("%w: %w", fs.ErrPermission, err)
+		case err != nil: // The cause is not wrapped, or a refusal by STS would be taken for one by the store.
+			return c, fmt.Errorf("%w: %s", fs.ErrPermission, err.Error())
+		case c.CanExpire:
+			c.Expires = c.Expires.Add(-min(renewAhead, time.Until(c.Expires)/2))
+		default:
+			c.CanExpire, c.Expires = true, time.Now().Add(rereadAfter)
+		}
+		return c, nil
+	}))
+}
+
+func (env Env) retrieve(ctx context.Context) (aws.Credentials, error) {
+	variables := func(name string) string { return env(strings.ToUpper(name)) }
+	if c := accessKey(variables); c.HasKeys() {
+		return c, nil
+	} else if c.AccessKeyID != "" || c.SecretAccessKey != "" { // Going on would sign as somebody else than was meant.
+		return aws.Credentials{}, errors.New("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set together")
+	}
+	if file := env("AWS_WEB_IDENTITY_TOKEN_FILE"); file != "" {
+		return env.webIdentity(ctx, file, env("AWS_ROLE_ARN"), env("AWS_ROLE_SESSION_NAME"))
+	}
+	name := cmp.Or(env("AWS_PROFILE"), "default")
+	p, err := env.profile(name)
+	if err != nil {
+		return aws.Credentials{}, err
+	}
+	switch c := accessKey(func(setting string) string { return p[setting] }); {
+	case p["web_identity_token_file"] != "":
+		return env.webIdentity(ctx, p["web_identity_token_file"], p["role_arn"], p["role_session_name"])
+	case p["role_arn"] != "", p["sso_session"] != "", p["sso_start_url"] != "":
+		return aws.Credentials{}, fmt.Errorf("the profile %s assumes a role or uses single sign-on: use one with "+
+			"'credential_process = aws configure export-credentials --profile %[1]s'", name)
+	case c.HasKeys():
+		return c, nil
+	case p["credential_process"] != "":
+		return runProcess(ctx, p["credential_process"])
+	case env("AWS_PROFILE") != "":
+		return aws.Credentials{}, fmt.Errorf("AWS_PROFILE: no profile %s with credentials was found", name)
+	}
+	return aws.Credentials{}, ErrNoCredentials
+}
+
+func accessKey(setting func(string) string) aws.Credentials {
+	return aws.Credentials{AccessKeyID: setting("aws_access_key_id"), SecretAccessKey: setting("aws_secret_access_key"),
+		SessionToken: setting("aws_session_token")}
+}
+
+// tokenFile is read at each renewal, because whoever issues the token replaces it.
+type tokenFile string
+
+// GetIdentityToken implements stscreds.IdentityTokenRetriever.
+func (f tokenFile) GetIdentityToken() ([]byte, error) {
+	token, err := readFile(string(f))
+	return bytes.TrimSpace(token), err
+}
+
+func readFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, maxCredential+1))
+	if len(b) > maxCredential {
+		return nil, fmt.Errorf("%s is too large", path)
+	}
+	return b, err
+}
+
+// webIdentity exchanges a token for a session of a role.
+func (env Env) webIdentity(ctx context.Context, file, role, session string) (c aws.Credentials, err error) {
+	if role == "" {
+		return c, errors.New("a web identity token needs a role: set AWS_ROLE_ARN, or role_arn in the profile")
+	}
+	o := sts.Options{Region: env.Region()}
+	if endpoint := env.Endpoint("STS"); endpoint != "" {
+		if err := checkEndpoint("STS", endpoint); err != nil {
+			return c, err
+		}
+		o.BaseEndpoint = &endpoint
+	}
+	client, err := env.Client()
+	if err != nil {
+		return c, err
+	}
+	transport := client.GetTransport()
+	transport.DisableKeepAlives = true
+	o.HTTPClient = &http.Client{Transport: transport, Timeout: patience, CheckRedirect: noRedirect}
+	c, err = stscreds.NewWebIdentityRoleProvider(sts.New(o), role, tokenFile(file),
+		func(o *stscreds.WebIdentityRoleOptions) { o.RoleSessionName = cmp.Or(session, "lockstep") }).Retrieve(ctx)
+	if err != nil {
+		return c, fmt.Errorf("the web identity in %s: %w", file, err)
+	}
+	return c, nil
+}
+
+// runProcess runs a credential_process as the AWS CLI does, without a shell. The program gets no standard input,
+// which may carry shares or a backup, and none of Lockstep's own variables, which hold secrets.
+func runProcess(ctx context.Context, line string) (aws.Credentials, error) {
+	args, err := splitCommand(line)
+	if err != nil {
+		return aws.Credentials{}, fmt.Errorf("credential_process: %w", err)
+	}
+	var cmd *exec.Cmd
+	complaint := &head{}
+	build := processcreds.NewCommandBuilderFunc(func(ctx context.Context) (*exec.Cmd, error) {
+		cmd = exec.CommandContext(ctx, args[0], args[1:]...)
+		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LOCKSTEP_") })
+		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &limit{left: maxCredential}, complaint, time.Second
+		return cmd, nil
+	})
+	c, err := processcreds.NewProviderCommand(build).Retrieve(ctx)
+	switch {
+	case err == nil:
+		return c, nil
+	case cmd.ProcessState == nil:
+		return c, fmt.Errorf("credential_process %s: %w", args[0], err)
+	case !cmd.ProcessState.Success():
+		said := kms.Printable(strings.TrimSpace(string(complaint.text)))
+		return c, fmt.Errorf("credential_process %s: %s: %s", args[0], cmd.ProcessState, cmp.Or(said, "no message"))
+	}
+	// The SDK's error quotes the output, and so the secret in it.
+	return c, fmt.Errorf("credential_process %s printed no JSON with Version 1, AccessKeyId, SecretAccessKey and "+
+		"an Expiration, if any, in RFC 3339", args[0])
+}
+
+// head keeps the start of what is written to it.
+type head struct{ text []byte }
+
+func (h *head) Write(p []byte) (int, error) {
+	h.text = append(h.text, p[:min(len(p), 200-len(h.text))]...)
+	return len(p), nil
+}
+
+// limit fails once too much was written to it.
+type limit struct{ left int }
+
+func (l *limit) Write(p []byte) (int, error) {
+	if l.left -= len(p); l.left < 0 {
+		return 0, errors.New("the output is too long")
+	}
+	return len(p), nil
+}
