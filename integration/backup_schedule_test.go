@@ -83,6 +83,13 @@ func backsItselfUp(t *testing.T, nodes int, to string, p place.Place, env []stri
 		n.Wipe()
 		n.Start()
 	}
+	c.Eventually(30*time.Second, "doctor advises a restore, and not init", func(ctx context.Context) error {
+		said, _ := command(ctx, t, c, "doctor")
+		if !strings.Contains(said, "snapshot restore") || strings.Contains(said, "operator init") {
+			return notYet("%s", said)
+		}
+		return nil
+	})
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := o.run(nil, "operator", "snapshot", "restore", to); err != nil {
 			return notYet("%s", problem)
@@ -97,6 +104,12 @@ func backsItselfUp(t *testing.T, nodes int, to string, p place.Place, env []stri
 			t.Errorf("%s: a ciphertext of before: %v", n.Name, err)
 		}
 	}
+	for _, n := range c.Nodes {
+		if h, err := n.Client().Health(background(t)); err != nil || !h.Backup.AwaitsRelease {
+			t.Errorf("%s does not wait for the release: %+v, %v", n.Name, h, err)
+		}
+	}
+	o.must(nil, "operator", "snapshot", "release")
 	if all := backups(2); all[0] != last { // the restored state is backed up, too
 		t.Errorf("the backup before the restore is gone: %q", all)
 	}

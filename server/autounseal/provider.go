@@ -11,8 +11,10 @@ import (
 // variable is the environment as it counts for unsealing: backups may go to somebody else, with other credentials.
 func variable(name string) string {
 	const own = "LOCKSTEP_AUTO_UNSEAL_"
-	if os.Getenv(own+"AWS_ACCESS_KEY_ID") != "" {
-		return os.Getenv(own + name)
+	for _, source := range []string{"AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_PROFILE"} {
+		if os.Getenv(own+source) != "" && name != "HOME" && name != "USERPROFILE" {
+			return os.Getenv(own + name)
+		}
 	}
 	return os.Getenv(name)
 }

@@ -337,8 +337,12 @@ func TestFailures(t *testing.T) {
 		failed("no space is left where backups go", 9*24*time.Hour)
 		at.full.Store(false)
 		pass(time.Hour)
-		if got := made(t, at.Path); len(got) != 1 || !strings.HasPrefix(got[0], "11 0") {
+		if got := made(t, at.Path); len(got) != 2 || !strings.HasPrefix(got[1], "11 0") {
 			t.Errorf("after the repair there is %q", got)
+		}
+		pass(48 * time.Hour) // Retention resumes once backups have been made for a day.
+		if got := made(t, at.Path); len(got) != 3 || !strings.HasPrefix(got[0], "11 0") {
+			t.Errorf("two days after the repair there is %q", got)
 		}
 		n.stop()
 	})

@@ -1,0 +1,16 @@
+package autounseal
+
+import "testing"
+
+func TestUnsealingHasCredentialsOfItsOwn(t *testing.T) {
+	for _, source := range []string{"AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_PROFILE"} {
+		t.Run(source, func(t *testing.T) {
+			t.Setenv("HOME", "home")
+			t.Setenv("AWS_SECRET_ACCESS_KEY", "for backups")
+			t.Setenv("LOCKSTEP_AUTO_UNSEAL_"+source, "own")
+			if variable(source) != "own" || variable("AWS_SECRET_ACCESS_KEY") != "" || variable("HOME") != "home" {
+				t.Error("unsealing does not use its own variables and the node's home directory")
+			}
+		})
+	}
+}

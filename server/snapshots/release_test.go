@@ -1,0 +1,32 @@
+package snapshots_test
+
+import (
+	"os"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/backup/place"
+	"github.com/lockstep-kms/lockstep/server/snapshots"
+)
+
+func TestNoBackupBeforeRelease(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	w.must(w.restore(1))
+	for !w.node.Catalog.Sealed() { // A node seals itself after a restore.
+		runtime.Gosched()
+	}
+	w.node.Unseal()
+	dir := t.TempDir()
+	s := &snapshots.Schedule{Keeper: w.keeper, Place: place.Directory{Path: dir}, Every: time.Hour,
+		Turn: func() (bool, bool) { return true, true }, Tell: func(string, string) {}, Logger: w.keeper.Logger}
+	for want, waits := range []bool{true, false} {
+		s.Look(t.Context())
+		if files, err := os.ReadDir(dir); err != nil || len(files) != want || s.State().AwaitsRelease != waits {
+			t.Errorf("want %d backups: %v, %v, %+v", want, files, err, s.State())
+		}
+		_, err := w.keeper.ReleaseRestored(t.Context())
+		w.must(err)
+	}
+}
