@@ -84,7 +84,7 @@ func backsItselfUp(t *testing.T, nodes int, to string, p place.Place, env []stri
 		n.Start()
 	}
 	c.Eventually(30*time.Second, "doctor advises a restore, and not init", func(ctx context.Context) error {
-		said, _ := command(ctx, t, c, "doctor")
+		said, _ := command(ctx, t, c, "doctor", "--cacert", c.CACert())
 		if !strings.Contains(said, "snapshot restore") || strings.Contains(said, "operator init") {
 			return notYet("%s", said)
 		}

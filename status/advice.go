@@ -30,7 +30,7 @@ var Advice = map[string]string{
 	"key_locked": "with a threshold of the key shares, give the key its default policy: " +
 		"'lockstep operator reset-key-policy KEY'",
 	"key_locking": "while that is still possible, give the key a policy that lets somebody change it at any date: " +
-		"'lockstep key put-policy'",
+		"'lockstep key policy put KEY FILE'",
 
 	"shares": "ask the holders whether they have their shares: 'lockstep operator unseal' says of a share whether it is right, and changes nothing on a node that is unsealed. " +
 		"While a threshold is there, 'lockstep operator rekey' replaces those that are lost",
@@ -39,6 +39,12 @@ var Advice = map[string]string{
 	"audit_damage": "keep the file, and copies of its records that went to other sinks; to look again: 'lockstep audit verify FILE'",
 
 	"backup": "look at the node's log, and at where its backups go (backup.to); until then: 'lockstep operator snapshot save FILE'",
+
+	"backup_held": "unless this is a rehearsal, review the keys that are pending deletion, then run " +
+		"'lockstep operator snapshot release'",
+	"backup_versions": "give the node's credentials s3:ListBucketVersions and s3:DeleteObjectVersion",
+	"not_restored": "backup.to has backups. To get their keys back: 'lockstep operator snapshot restore FILE'. " +
+		"A new cluster needs a backup.to of its own",
 
 	"unseal_fails": "key shares unseal it at any time; look at the node's log, and at the provider that its configuration names (auto_unseal)",
 	"unseal_cycle": "have something else unseal one of the two clusters (auto_unseal), or keep the key shares at hand for a power cut",

@@ -9,7 +9,6 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -57,6 +56,7 @@ func (r *Report) Judge(now time.Time) {
 		r.judgeUnseal(h)
 		r.judgeMetrics(n, now)
 	}
+	r.judgeBackups()
 	r.Leader = strings.Join(slices.Sorted(maps.Keys(leaders)), ", ")
 	if len(leaders) > 1 {
 		r.Warn("leaders", "more than one node says that it leads: %s", r.Leader)
@@ -150,24 +150,6 @@ const (
 	day       = 24 * time.Hour
 	farBehind = 1000 // entries, as for a node that is to get a vote
 )
-
-// judgeBackup keeps the newest backup that a node knows of, and warns when the node lacks one.
-func (r *Report) judgeBackup(h *wire.HealthAnswer) {
-	b := h.Backup
-	if b == nil {
-		return
-	}
-	if r.Backup == nil || b.Made != nil && (r.Backup.Made == nil || b.Made.After(*r.Backup.Made)) {
-		r.Backup = b
-	}
-	late := time.Duration(b.OverdueSeconds) * time.Second
-	switch {
-	case b.Failure != "":
-		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
-	case late > time.Hour:
-		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
-	}
-}
 
 // JudgeMembers warns of votes that are missing, and of those that should be gone.
 func (r *Report) JudgeMembers(members []kms.Member) *Bearing {

@@ -82,7 +82,8 @@ func unsupported(err error) bool {
 		return false
 	}
 	status := answer.HTTPStatusCode()
-	return status == http.StatusBadRequest || status == http.StatusMethodNotAllowed || status == http.StatusNotImplemented
+	return status == http.StatusBadRequest || status == http.StatusMethodNotAllowed ||
+		status == http.StatusNotImplemented
 }
 
 // ifAbsent makes the request that creates an object with If-None-Match: *, so that the store replaces nothing and a

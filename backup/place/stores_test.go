@@ -62,12 +62,15 @@ func TestStoresOfOtherMakers(t *testing.T) {
 				q.Method == "PUT" && q.Header.Get("X-Amz-Checksum-Crc32") == ""
 		}},
 		"wants Content-MD5": {"", 400, func(q *http.Request) bool {
-			return q.Method == "PUT" && (q.Header.Get("Content-Md5") == "" || q.Header.Get("X-Amz-Checksum-Crc32") != "")
+			return q.Method == "PUT" &&
+				(q.Header.Get("Content-Md5") == "" || q.Header.Get("X-Amz-Checksum-Crc32") != "")
 		}},
 		"wants conditional writes": {"", 403, func(q *http.Request) bool {
 			return creates(q) && q.Header.Get("If-None-Match") != "*"
 		}},
-		"has no conditional writes": {"", 501, func(q *http.Request) bool { return q.Header.Get("If-None-Match") != "" }},
+		"has no conditional writes": {"", 501, func(q *http.Request) bool {
+			return q.Header.Get("If-None-Match") != ""
+		}},
 		"rewrites Accept-Encoding": {"", 403, func(q *http.Request) bool {
 			return strings.Contains(q.Header.Get("Authorization"), "accept-encoding")
 		}},

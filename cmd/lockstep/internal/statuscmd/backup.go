@@ -12,6 +12,8 @@ func shownBackup(b *ceremony.BackupAnswer, now time.Time) string {
 	switch {
 	case b == nil:
 		return "none by schedule"
+	case b.AwaitsRelease && b.Made == nil:
+		return "none until the restore is released"
 	case b.Made == nil:
 		return "none yet"
 	}

@@ -1,0 +1,47 @@
+package status
+
+import (
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+)
+
+// judgeBackup keeps the newest backup that a node knows of, and warns when the node lacks one.
+func (r *Report) judgeBackup(h *wire.HealthAnswer) {
+	b := h.Backup
+	if b == nil {
+		return
+	}
+	if r.Backup == nil || b.Made != nil && (r.Backup.Made == nil || b.Made.After(*r.Backup.Made)) {
+		r.Backup = b
+	}
+	late := time.Duration(b.OverdueSeconds) * time.Second
+	switch {
+	case b.Failure != "":
+		r.Warn("backup", "%s: the last backup failed: %s", h.Name, b.Failure)
+	case late > time.Hour && !b.AwaitsRelease && b.Found == 0: // judgeBackups gives the cause of those.
+		r.Warn("backup", "%s: a backup is overdue by %s", h.Name, late)
+	}
+	if b.VersionsUnseen {
+		r.Warn("backup_versions", "%s cannot list the bucket's versions, so removed backups may remain", h.Name)
+	}
+}
+
+// judgeBackups reports what backups mean for the whole cluster. It runs after the nodes were judged.
+func (r *Report) judgeBackups() {
+	waits, found := false, 0
+	for _, n := range r.Nodes {
+		if n.Health != nil && n.Health.Backup != nil {
+			waits, found = waits || n.Health.Backup.AwaitsRelease, max(found, n.Health.Backup.Found)
+		}
+	}
+	if waits {
+		r.Warn("backup_held", "no backups are made until the %s is released", "restore")
+	}
+	// Nodes without keys beside a place with backups have most likely lost their disks, and init would hide that.
+	for i, f := range r.Findings {
+		if found > 0 && f.Check == "not_initialized" {
+			r.Findings[i].Advice = Advice["not_restored"]
+		}
+	}
+}
