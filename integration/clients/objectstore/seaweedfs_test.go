@@ -1,14 +1,9 @@
-//go:build seaweedfs
-
 package objectstore
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,24 +12,11 @@ import (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-const seaweedFS = "github.com/seaweedfs/seaweedfs@v0.0.0-20261109003541-7506e5f91cd6"
-
-// weed returns the server's program. Its go.mod has a replace directive, which rules out 'go install'.
+// weed returns the path of SeaweedFS's server, which neither Debian nor 'go install' can provide.
 func weed(t *testing.T) string {
-	if path := os.Getenv("LOCKSTEP_WEED"); path != "" {
-		return path
-	}
-	dir := t.TempDir()
-	out, err := exec.Command("go", "-C", dir, "mod", "download", "-json", seaweedFS).Output()
-	var module struct{ Dir string }
-	if err != nil || json.Unmarshal(out, &module) != nil {
-		t.Fatalf("downloading SeaweedFS: %v\n%s", err, out)
-	}
-	path := filepath.Join(dir, "weed")
-	build := exec.Command("go", "-C", module.Dir, "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", "-o", path, "./weed") // quick to build
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("building SeaweedFS: %v\n%s", err, out)
+	path := os.Getenv("LOCKSTEP_WEED")
+	if path == "" {
+		t.Skip("set LOCKSTEP_WEED to the absolute path of SeaweedFS's program, weed")
 	}
 	return path
 }
