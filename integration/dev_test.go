@@ -276,7 +276,7 @@ func TestDevLinesWork(t *testing.T) {
 	if lines < 10 || !killed {
 		t.Fatalf("only %d lines to paste:\n%s", lines, d.out)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // Only a line that hangs needs it.
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", script.String())
 	cmd.Dir = dir

@@ -27,7 +27,8 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", dir+"/", "../examples/...").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/", "../examples/...")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	env := append(environment(c), "AWS_ENDPOINT_URL_KMS="+c.Nodes[0].APIAddr, "AWS_ACCESS_KEY_ID="+c.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+c.SecretAccessKey,
@@ -63,7 +64,8 @@ func TestExamples(t *testing.T) {
 	_, text, _ := strings.Cut(string(page), "```go\n")
 	text, _, _ = strings.Cut(text, "```\n")
 	check(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(text), 0o600))
-	if out, err := exec.Command("go", "build", "-o", dir+"/first", filepath.Join(dir, "main.go")).CombinedOutput(); err != nil {
+	build = exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/first", filepath.Join(dir, "main.go"))
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("the program of docs/go-client.md: %v: %s", err, out)
 	}
 	if said := must(run(nil, []string{dir + "/first"})); len(said) < 100 {

@@ -63,6 +63,7 @@ func indexOf(c *cluster.Cluster, n *cluster.Node) int {
 // TestFailingDiskOfTheLeader makes the leader's log writes fail or hang: another node leads, the old
 // one goes on with cryptography and says what is wrong, and nothing acknowledged is lost.
 func TestFailingDiskOfTheLeader(t *testing.T) {
+	t.Parallel()
 	for _, fault := range []string{"fail", "hang"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()

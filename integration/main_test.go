@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -30,8 +31,10 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue { // clusters wait most of the time
-		_ = parallel.Value.Set(strconv.Itoa(2 * runtime.GOMAXPROCS(0)))
+		perProcessor := rounds(6, 2) // With the tag long, loads run at full speed.
+		_ = parallel.Value.Set(strconv.Itoa(min(perProcessor*runtime.GOMAXPROCS(0), 24)))
 	}
+	debug.SetGCPercent(400)
 	status := m.Run()
 	cluster.RemoveBinary()
 	os.Exit(status)
@@ -69,6 +72,10 @@ func roundTrip(ctx context.Context, key string, on, back *client.Client) error {
 	return nil
 }
 
+// pause is how long a worker of a load rests between its calls. Without the tag long it leaves the processors to the
+// other tests, most of which wait.
+func pause() time.Duration { return time.Duration(rounds(10, 0)) * time.Millisecond }
+
 // load is crypto load on some nodes until it is stopped.
 type load struct {
 	stop     chan struct{}
@@ -90,7 +97,7 @@ func cryptoLoad(key string, nodes ...*cluster.Node) *load {
 				select {
 				case <-l.stop:
 					return
-				default:
+				case <-time.After(pause()):
 				}
 				ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 				err := roundTrip(ctx, key, c, c)
@@ -130,7 +137,7 @@ func userLoad(t testing.TB, c *client.Client, workers int) *load {
 				select {
 				case <-l.stop:
 					return
-				default:
+				case <-time.After(10 * pause()): // A round has ten times as many calls.
 				}
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				l.use(ctx, c, count)

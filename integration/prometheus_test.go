@@ -125,6 +125,7 @@ func (p prometheus) eventually(what, expr string, ok func([]sample) bool) {
 // Debian's Prometheus scrapes a cluster, and its API answers every query of the dashboards with data. One that takes native
 // histograms gets those.
 func TestPrometheusAnswersTheDashboards(t *testing.T) {
+	t.Parallel()
 	c := cluster.Start(t, cluster.Options{})
 	var addrs []string
 	for _, n := range c.Nodes {

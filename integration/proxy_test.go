@@ -68,6 +68,7 @@ var proxies = map[string]struct {
 // The recipes for load balancers, run as they are documented: signatures and names with slashes come through, and nobody notices that
 // one node of three is sealed.
 func TestLoadBalancers(t *testing.T) {
+	t.Parallel()
 	for name, p := range proxies {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

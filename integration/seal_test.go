@@ -419,6 +419,7 @@ func staySealed(c *cluster.Cluster, nodes ...*cluster.Node) {
 // TestSealedClusterStaysSealed seals a cluster through each node while one still relays shares to a
 // member that is down: nothing unseals by itself, the member that comes back neither.
 func TestSealedClusterStaysSealed(t *testing.T) {
+	t.Parallel()
 	for name, through := range map[string]int{"through the one that relays": 0, "through another": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -22,6 +22,7 @@ import (
 // TestColdStartInAnyOrder starts the nodes in every order, each only when the one before had time to
 // look for the others: exactly one cluster comes out.
 func TestColdStartInAnyOrder(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			t.Parallel()

@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,10 +21,13 @@ func program(t *testing.T, script string) string {
 }
 
 func TestStartDev(t *testing.T) {
+	// A background job ignores interrupts, and so would the script, unless this process handles them.
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	defer stop()
 	dir := program(t, `trap 'echo stopped > "$5/end"; exit 0' INT
 echo "$@" > "$5.args"; mkdir "$5"; printf 'LOCKSTEP_ADDR=http://a:1,http://b:2\nLOCKSTEP_NODE_PIDS=11,0\n' > "$7.new"; mv "$7.new" "$7"
 while :; do sleep 0.05; done`)
-	c, err := StartDev(context.Background(), DevOptions{Dir: dir, BasePort: 18200})
+	c, err := StartDev(ctx, DevOptions{Dir: dir, BasePort: 18200})
 	if err != nil {
 		t.Fatal(err)
 	}

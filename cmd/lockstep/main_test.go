@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -23,15 +25,19 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // Many of these tests wait. -parallel overrides it.
+	debug.SetGCPercent(400)
 	testscript.Main(m, map[string]func(){"lockstep": main})
 }
 
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true})
 }
 
 // Scripts with a real service behind the doors.
 func TestScriptsWithAService(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{Dir: "testdata/service", RequireExplicitExec: true, Setup: func(e *testscript.Env) error {
 		cluster := servicetest.New(t)
 		s := httptest.NewServer(handler(&node{}, cluster.Node(servicetest.Options{}).Service))

@@ -569,7 +569,7 @@ func Binary(tb testing.TB) string {
 			return
 		}
 		binary.path = filepath.Join(dir, "lockstep")
-		cmd := exec.Command("go", "build", "-o", binary.path, "./cmd/lockstep")
+		cmd := exec.Command("go", "build", "-ldflags=-w", "-o", binary.path, "./cmd/lockstep") // -w halves the link.
 		cmd.Dir = released.Source(tb)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			binary.err = fmt.Errorf("building the binary: %w\n%s", err, out)

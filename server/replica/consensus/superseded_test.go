@@ -12,6 +12,7 @@ import (
 
 // A node stopped right after it had taken a leader's snapshot, or took it under release 1. Its next start drops the log from before.
 func TestStartDropsASupersededLog(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(log *storage.LogStore, snapshot uint64) error
 		kept   bool
