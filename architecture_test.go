@@ -77,7 +77,8 @@ var imports = map[string][]string{
 	"kms/catalog": {"ahead", "kms/catalog/short", "kms/catalog/names", "text", "kms", "kms/material", "seal", "fsm", "secret", "auth", "auth/policy", "auth/sigv4", "level", "kms/ceremony"},
 	"kms/gate":    {"kms", "kms/check", "kms/catalog", "kms/material", "auth", "auth/policy", "auth/oidc", "auth/limit", "audit", "audit/index", "seal", "seal/provider", "fsm", "secret", "trace", "kms/ceremony", "kms/turns"},
 	// the subjects of operations
-	"kms/keys":       {"kms/ceremony", "kms", "kms/gate", "kms/check", "kms/catalog", "kms/material", "level", "auth", "auth/policy", "audit", "seal", "fsm", "secret", "kms/paging"},
+	"kms/keys": {"kms/ceremony", "kms", "kms/gate", "kms/check", "kms/catalog", "kms/material", "level",
+		"auth", "auth/policy", "audit", "seal", "fsm", "secret", "kms/paging"},
 	"kms/crypto":     {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "auth/policy", "audit", "secret", "kms/paging"},
 	"kms/secrets":    {"kms", "kms/gate", "kms/keys", "kms/check", "kms/catalog", "kms/material", "level", "auth", "audit", "fsm", "kms/paging"},
 	"kms/identities": {"text", "kms", "kms/gate", "kms/check", "kms/catalog", "level", "auth", "auth/policy", "auth/oidc", "audit", "seal", "fsm", "secret", "kms/turns", "kms/paging"},
@@ -117,7 +118,11 @@ var imports = map[string][]string{
 	"server/offline":    {"fsm", "storage", "server/replica/consensus"},
 	"server/snapshots":  {"beat", "platform", "backup", "backup/place", "kms", "kms/catalog", "fsm", "seal", "level", "kms/ceremony"},
 	"server": {"server/collect", "backup", "kms/keys",
-		"platform/socket", "status", "api/console", "server/anchor", "server/offline", "server/settings", "server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider", "server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport", "fsm", "level", "seal", "seal/recipient", "kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
+		"platform/socket", "status", "api/console", "server/anchor", "server/offline", "server/settings",
+		"server/logs", "server/autounseal", "server/peerunseal", "seal/tpm", "platform", "seal/provider",
+		"server/snapshots", "backup/place", "text", "secret", "kms", "kms/cluster", "trace", "storage", "transport",
+		"fsm", "level", "seal", "seal/recipient",
+		"kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/vault", "api/sys", "kms/ceremony"},
 
 	"cmd/lockstep": {"platform", "status", "text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",

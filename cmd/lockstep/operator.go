@@ -28,8 +28,10 @@ func (a commands) operator() *cobra.Command {
 seal act on every node.`,
 		a.operatorInit(), a.operatorUnseal(), a.operatorCancel(), a.operatorSeal(), a.operatorStatus(),
 		a.operatorMembers(), a.operatorAllow(), a.operatorRemove(), a.operatorReplace(), a.operatorPromote(), a.operatorDemote(), a.operatorTransferLeader(),
-		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(), statuscmd.Report(a.App), a.operatorSnapshot(), a.operatorRootKey(),
-		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(), a.operatorFsck(), a.operatorRecover()))
+		a.operatorLevel(), a.operatorRekey(), a.operatorAutoUnseal(), a.operatorDestruction(),
+		statuscmd.Report(a.App), a.operatorSnapshot(), a.operatorRootKey(),
+		a.operatorCancelCollect(), a.operatorResetKeyPolicy(), a.operatorLockedKeys(),
+		a.operatorFsck(), a.operatorRecover()))
 }
 
 func (a commands) operatorUnseal() *cobra.Command {

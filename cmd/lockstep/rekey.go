@@ -287,7 +287,8 @@ func (a commands) finishWithout(f *os.File, p *ceremony.PendingRekey) error {
 
 func (a commands) rekeyCancel() *cobra.Command {
 	return cli.Command(a.App, &cobra.Command{Use: "cancel", Short: "Discard the new key shares; the current ones stay valid",
-		Long:    "Discards the pending key shares, and wipes those that were collected to begin or\nfinish a rekey. The current ones stay valid.",
+		Long: `Discards the pending key shares, and wipes those that were collected to begin or
+finish a rekey. The current ones stay valid.`,
 		Example: "  lockstep operator rekey cancel"},
 		cli.Answerless(kms.OpRekeyCancel, func(c *client.Client, ctx context.Context, _ *kms.Empty, opts ...client.Option) error {
 			return c.RekeyCancel(ctx, opts...)
