@@ -51,7 +51,7 @@ func (r *volumeRig) intercepted(script string) string {
 
 const (
 	volumeOpens    = "lockstep volume open disk --dry-run"
-	volumeRecovers = "cryptsetup open --test-passphrase disk --key-file recovery.key"
+	volumeRecovers = "cryptsetup open --test-passphrase --token-type=none disk --key-file recovery.key"
 	volumeCounts   = `cryptsetup luksDump --dump-json-metadata disk | jq '"slots=\(.keyslots | length) tokens=\(.tokens | length)."'`
 )
 
@@ -127,4 +127,32 @@ func TestVolumeRotationRemovesOnlyWhatIsReplaced(t *testing.T) {
 
 	r.fails(r.intercepted(`if [ $2 = import ]; then jq '.volume = "garbled"' | $real "$@"; exit; fi`), "did not finish")
 	r.ok(volumeOpens)
+}
+
+// With a token that works, cryptsetup accepts any passphrase unless it is told to leave tokens alone.
+func TestVolumeRotationBesideAKeyringToken(t *testing.T) {
+	r := newVolumeRig(t)
+	r.fails(r.intercepted(`[ $1 != luksAddKey ] || exit 1`), "did not finish")
+	r.follow("recovery.key") // takes the slot that was planned
+	// The session keyring ends with the script.
+	r.write("beside", `keyctl padd user recovery @s < recovery.key
+		cryptsetup token add disk --key-description recovery --key-slot 1
+		echo wrong | cryptsetup open --test-passphrase disk --key-file - --key-slot 1
+		lockstep volume rotate disk`)
+	if out, err := r.try("keyctl session - true"); err != nil && os.Getenv("CI") == "" {
+		t.Skip("no kernel keyring: ", out)
+	}
+	r.ok("keyctl session - bash -e beside", "rotated", "key slot 1 holds no data key")
+	r.ok(volumeRecovers+";"+volumeOpens+";"+volumeCounts, "slots=2 tokens=2.")
+}
+
+// An operator turns the slot that an interrupted rotation left into a recovery key. Its token still lists it.
+func TestVolumeRotationKeepsAChangedSlot(t *testing.T) {
+	r := newVolumeRig(t)
+	r.fails(r.intercepted(`[ $1 != luksKillSlot ] || exit 1`), "did not finish")
+	r.ok(`echo -n recovery > recovery.key
+		cryptsetup token export disk --token-id 0 | jq -r .ciphertext |
+		lockstep decrypt --context lockstep:purpose=volume --context lockstep:volume=$(cryptsetup luksUUID disk) |
+		cryptsetup luksChangeKey disk recovery.key --key-file - -S 0 --pbkdf pbkdf2 --pbkdf-force-iterations 1000`)
+	r.ok("lockstep volume rotate disk;"+volumeRecovers+";"+volumeCounts, "slots=2 tokens=1.")
 }

@@ -28,6 +28,10 @@ const (
 // noStretching suits a passphrase of 256 random bits. The default would cost seconds and a gigabyte of memory at each boot.
 var noStretching = []string{"--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"}
 
+// noTokens makes "cryptsetup open" use the passphrase that it is given. It tries the header's tokens first, and beside
+// one that works (a TPM, the kernel keyring) it would report success for any passphrase and any slot.
+const noTokens = "--token-type=none"
+
 // device is a block device or image file, as cryptsetup handles it.
 type device struct {
 	path    string // absolute, so never taken for an option
@@ -205,7 +209,7 @@ func (d *device) addSlot(slot string, existing, added secret.Bytes) error {
 
 // fits reports whether passphrase opens a slot. It needs no device mapper.
 func (d *device) fits(slot string, passphrase secret.Bytes) (bool, error) {
-	err := d.run(passphrase, "open", "--test-passphrase", "--key-file=-", "--key-slot="+slot, d.path)
+	err := d.run(passphrase, "open", "--test-passphrase", noTokens, "--key-file=-", "--key-slot="+slot, d.path)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == wrongPassphrase {
 		return false, nil
 	}

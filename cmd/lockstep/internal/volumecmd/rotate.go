@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 )
 
 // rotate replaces the data key. LUKS2 keeps two copies of its metadata, so each of these steps happens or does not, and the volume opens
@@ -101,15 +103,20 @@ func (v *volume) retire(ctx context.Context, h *header, t *token, keep *dataKey)
 	return v.run(nil, "token", "remove", "--token-id="+t.id, v.path)
 }
 
-// owns reports whether slot was made for t. One that was only planned may have been taken for somebody's passphrase since.
+// owns reports whether slot holds the data key of t. A slot that was only planned may have been taken for a recovery
+// key since, and "cryptsetup luksChangeKey" puts another passphrase into a slot that the token still lists.
 func (v *volume) owns(ctx context.Context, t *token, slot string) (bool, error) {
-	if slices.Equal(t.Keyslots, []string{slot}) {
-		return true, nil // even if it no longer opens: cryptsetup wipes a slot before it unlists it
-	}
 	passphrase, err := v.decrypt(ctx, t, "")
 	if err != nil {
+		if slices.Equal(t.Keyslots, []string{slot}) && !cli.Passing(err) && ctx.Err() == nil {
+			return true, nil // the cluster refuses the old key, so the header's word has to do
+		}
 		return false, fmt.Errorf("cannot tell whether key slot %s belongs to the leftover token %s: %w", slot, t.id, err)
 	}
 	defer passphrase.Wipe()
-	return v.fits(slot, passphrase)
+	fits, err := v.fits(slot, passphrase)
+	if !fits && err == nil {
+		fmt.Fprintf(v.app.Err, "key slot %s holds no data key of Lockstep's and was kept\n", slot)
+	}
+	return fits, err
 }

@@ -176,7 +176,7 @@ func (v *volume) open(ctx context.Context, o openOptions) (*report, error) {
 	case name != "":
 		return nil, fmt.Errorf("%s is already open as %s%s: close it first", v.path, mapperDir, name)
 	}
-	args := []string{"open", v.path, h.name, "--key-file=-", "--key-slot=" + k.slot}
+	args := []string{"open", v.path, h.name, noTokens, "--key-file=-", "--key-slot=" + k.slot}
 	if o.readOnly {
 		args = append(args, "--readonly")
 	}
