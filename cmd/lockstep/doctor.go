@@ -117,7 +117,11 @@ func examineFiles(d *statuscmd.Diagnosis, cfg server.Config) error {
 }
 
 func diagnosisTable(w io.Writer, d *statuscmd.Diagnosis) {
-	if len(d.Findings) == 0 {
+	switch {
+	case len(d.Findings) > 0:
+	case len(d.Hidden) > 0:
+		fmt.Fprintln(w, "No problem was found, but not everything could be checked.")
+	default:
 		fmt.Fprintln(w, "Nothing needs doing.")
 	}
 	for _, f := range d.Findings {

@@ -5,11 +5,13 @@ import (
 	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/status"
@@ -61,7 +63,7 @@ func TestDoctor(t *testing.T) {
 	n.forming = []sys.Health{well, well}
 	env := serve(t, n)
 	code, stdout, stderr := lockstep(t, env, "", "doctor")
-	if code != 0 || !strings.HasPrefix(stdout, "Nothing needs doing.\n3 nodes vote: 1 node may fail.\n") {
+	if code != 0 || !strings.Contains(stdout, "not everything could be checked.\n3 nodes vote: 1 node may fail.\n") {
 		t.Errorf("%d %q %q", code, stdout, stderr)
 	}
 	n.members.Members[2].Voter, n.members.Members[2].Demoted = false, true
@@ -83,5 +85,36 @@ func TestDoctor(t *testing.T) {
 	}
 	if code, _, _ := lockstep(t, env, "", "doctor", "--data-dir", t.TempDir()); code != 1 {
 		t.Errorf("an empty directory: %d", code)
+	}
+}
+
+func TestDoctorSaysWhenItCouldNotLook(t *testing.T) {
+	for _, hidden := range [][]string{nil, {"votes"}} {
+		var out strings.Builder
+		diagnosisTable(&out, &statuscmd.Diagnosis{Hidden: hidden})
+		if strings.Contains(out.String(), "Nothing needs doing") != (hidden == nil) {
+			t.Errorf("with %q hidden: %s", hidden, &out)
+		}
+	}
+}
+
+// Of five voters one may be dead without a word about the majority.
+func TestDoctorAndStatusThroughOneAddress(t *testing.T) {
+	n := &node{members: &kms.MembersAnswer{}}
+	for _, name := range []string{"node-0", "node-1", "node-2", "node-3", "node-4"} {
+		n.members.Members = append(n.members.Members, kms.Member{Name: name, Voter: true, Healthy: name != "node-4"})
+	}
+	well := sys.Health{Name: "node-0", Initialized: true, CanServeCrypto: true, CanWrite: true, Leader: true}
+	n.forming = slices.Repeat([]sys.Health{well}, 10)
+	env := serve(t, n)
+	for command, want := range map[string]int{"status": 0, "doctor": 1} {
+		code, stdout, stderr := lockstep(t, env, "", command)
+		if code != want || !strings.Contains(stdout, "! node-4 is not well") || strings.Contains(stdout, "Only these") {
+			t.Errorf("%s: %d %q %q", command, code, stdout, stderr)
+		}
+	}
+	n.refuse = map[*kms.Operation]error{kms.OpReadMembers: kms.Errorf(kms.CodeUnauthenticated, "No.")}
+	if code, stdout, _ := lockstep(t, env, "", "status"); code != 0 || !strings.Contains(stdout, "may be down") {
+		t.Errorf("without the right to list members: %d %q", code, stdout)
 	}
 }
