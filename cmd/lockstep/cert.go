@@ -80,11 +80,15 @@ and new CA certificates, for nodes to trust until you have renewed every certifi
 }
 
 func certNode() *cobra.Command {
-	return certLeaf("node NAME", "Make a node's certificate, for the other nodes",
+	cmd := certLeaf("node NAME", "Make a node's certificate, for the other nodes",
 		"  lockstep cert node node-0 --host kms0.example.com --host 10.0.0.4 --ca certs --out certs", true,
 		func(ca *transport.CA, name string, o *certOptions, v transport.Validity) (*transport.Pair, error) {
 			return ca.IssueNode(name, o.hosts, v)
 		})
+	cmd.Long = `Makes a certificate and a new key for a new node. For a certificate that is about
+to expire or has expired, use 'lockstep cert renew': it keeps the key, by which
+the other nodes know this one.`
+	return cmd
 }
 
 func certOperator() *cobra.Command {
