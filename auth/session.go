@@ -137,3 +137,15 @@ func (s *Session) Limits() []Policy {
 
 // over reports whether the session has expired.
 func (s *Session) over(now time.Time) bool { return now.UnixMilli() >= s.Expires }
+
+// IssuedAhead is how far in the future a session may have been issued, in ms. Signatures allow the same skew.
+const IssuedAhead = 5 * 60_000
+
+// CheckIssued refuses a session that wrong clocks have dated after now, in ms: it would outlast its duration.
+func (s *Session) CheckIssued(now int64) error {
+	if s.Certificate || s.Issued <= now+IssuedAhead {
+		return nil
+	}
+	return unauthenticated(FailureExpired, s.AccessKeyID, "The security token included in the request is expired",
+		"The session was issued by clocks that were ahead.")
+}

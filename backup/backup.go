@@ -61,8 +61,14 @@ type Manifest struct {
 	Hash      [32]byte `cbor:"16,keyasint"` // SHA-256 of the snapshot
 }
 
-// Time returns when the last change was made that is in the backup.
-func (m *Manifest) Time() time.Time { return time.UnixMilli(m.LogTime).UTC() }
+// Time returns when the last change was made that is in the backup. If wrong clocks have dated that after the
+// backup itself, it returns when the backup was made.
+func (m *Manifest) Time() time.Time {
+	if m.Made > 0 && m.LogTime-m.Made > fsm.TimeAhead {
+		return time.UnixMilli(m.Made).UTC()
+	}
+	return time.UnixMilli(m.LogTime).UTC()
+}
 
 // Sign returns the MAC of an encoded manifest whose backup has that seal configuration; see seal.Barrier.BackupMAC.
 type Sign func(c seal.Config, manifest []byte) ([32]byte, error)

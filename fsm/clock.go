@@ -2,9 +2,11 @@ package fsm
 
 import "slices"
 
-// ClockID is the id of the record that holds the Clock. It is of kind node, so a restore leaves it alone, and earlier
-// releases keep it without reading it.
+// ClockID is the id of the record that holds the Clock. It is of kind node, so a restore leaves it alone.
 const ClockID ID = "*clock"
+
+// ClockLevel is the level from which the Clock is stored, and log time can be set back.
+const ClockLevel = 3
 
 // Bounds of the Clock, in ms.
 const (
@@ -47,6 +49,26 @@ func (v *View) Clock() Clock {
 	}
 	if r.end() != nil {
 		return Clock{Seen: e.stamp, Recovered: e.stamp + BasedAhead}
+	}
+	return c
+}
+
+// ClockAt is Clock, and without that record what the state itself shows at now. A date that is more than ClockSlack ago
+// was missed by the scheduler. The record of the log's beginning has the time of the last recovery, and that of the
+// last release says up to when a person has agreed.
+func (v *View) ClockAt(now int64) Clock {
+	c := v.Clock()
+	if c.Seen > 0 {
+		return c
+	}
+	missed := max(0, now-ClockSlack)
+	c.Gaps = []Gap{{From: missed, To: missed}}
+	released, _ := v.Get(KindRestore, ReleasedID)
+	if released.Stamp <= now+TimeAhead {
+		c.Agreed = released.Stamp
+	}
+	if began, ok := v.Get(KindNode, beganID); ok && released.Stamp <= began.Stamp {
+		c.Recovered = began.Stamp + BasedAhead
 	}
 	return c
 }
@@ -102,9 +124,6 @@ func (c Clock) Holds(from, until int64) bool {
 
 // End returns when a wait from one time until another is over, if gaps do not count.
 func (c Clock) End(from, until int64) int64 {
-	if until <= c.Agreed {
-		return until
-	}
 	for _, g := range c.Gaps {
 		until += max(0, g.To-max(g.From, from))
 	}
@@ -119,6 +138,9 @@ func (c Clock) Elapsed(from, until int64) bool {
 
 // holdAfterRecovery holds every wait that is in the state. A proposer's date can be up to BasedAhead after its stamp.
 func (s *state) holdAfterRecovery() {
+	if s.level < ClockLevel {
+		return // see ClockAt
+	}
 	v := s.snapshot()
 	c := v.Clock()
 	c.Recovered = max(c.Recovered, s.logTime+BasedAhead)

@@ -3,15 +3,11 @@ package fsm
 import "slices"
 
 // SetBackID is the id of the record of kind restore whose write sets log time back to the stamp of its command. A
-// switch does so, too. Both have this effect from SetBackLevel on, since earlier releases would go on with another state.
+// switch does so, too. Both have this effect from ClockLevel on, since earlier releases would go on with another state.
 const SetBackID ID = "set back"
 
-const (
-	// SetBackLevel is the level from which log time can be set back.
-	SetBackLevel = 3
-	// TimeAhead is how far log time may be ahead of the clocks, in ms, before it counts as wrong.
-	TimeAhead = 60_000
-)
+// TimeAhead is how far log time may be ahead of the clocks, in ms, before it counts as wrong.
+const TimeAhead = 60_000
 
 // setsBack reports whether the transaction asks for log time to be set back.
 func (t *Txn) setsBack() bool {
@@ -23,7 +19,7 @@ func (t *Txn) setsBack() bool {
 // setBack lowers log time, and every stamp in the state that is later, to now. A transaction that was forgotten
 // meanwhile cannot apply twice: its revisions are taken.
 func (s *state) setBack(now int64) {
-	if s.level < SetBackLevel || s.logTime-now <= TimeAhead {
+	if s.level < ClockLevel || s.logTime-now <= TimeAhead {
 		return
 	}
 	s.logTime = now

@@ -52,9 +52,7 @@ func TestDestruction(t *testing.T) {
 		})
 		return a
 	}
-	for _, clock := range s.clocks {
-		clock.by.Store(int64(8 * 24 * time.Hour))
-	}
+	s.passed.Add(int64(8 * wholeDay))
 	a := until("copies of a deleted key", func(left string) bool {
 		return strings.Contains(left, s.Nodes[0].Name+" backups\n") && strings.Count(left, " log\n") == len(s.Nodes)
 	})

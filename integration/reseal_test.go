@@ -43,9 +43,7 @@ func TestOldKeysGo(t *testing.T) {
 	for _, n := range s.Nodes {
 		n.WaitServing()
 	}
-	for _, c := range s.clocks {
-		c.by.Store(int64(8 * 24 * time.Hour))
-	}
+	s.passed.Add(int64(8 * wholeDay))
 	s.Eventually(time.Minute, "the old keys to go", func(ctx context.Context) error {
 		status, err := s.Leader().Client().RekeyStatus(ctx)
 		if err == nil && status.OldKeys != nil {

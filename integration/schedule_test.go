@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/replica"
 )
@@ -26,27 +27,41 @@ import (
 type shifted struct {
 	begin time.Time
 	by    atomic.Int64 // ns
+
+	passed *atomic.Int64 // ns that have passed on all clocks of the cluster, the boot clocks too; nil: none
+}
+
+func (c *shifted) now() time.Time {
+	if c.passed == nil {
+		return time.Now()
+	}
+	return time.Now().Add(time.Duration(c.passed.Load()))
 }
 
 // Wall implements replica.Clock.
-func (c *shifted) Wall() time.Time { return time.Now().Add(time.Duration(c.by.Load())) }
+func (c *shifted) Wall() time.Time { return c.now().Add(time.Duration(c.by.Load())) }
 
 // Boot implements replica.Clock.
-func (c *shifted) Boot() time.Duration { return time.Since(c.begin) }
+func (c *shifted) Boot() time.Duration { return c.now().Sub(c.begin) }
 
 // scheduled is a cluster that does what is due soon after it is.
 type scheduled struct {
 	*cluster.Cluster
 	t      *testing.T
 	clocks []*shifted
+	passed atomic.Int64
 }
 
 func startScheduled(t *testing.T, config func(int, *server.Config)) *scheduled {
+	return startScheduledOf(t, 3, config)
+}
+
+func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config)) *scheduled {
 	s := &scheduled{t: t}
-	for range 3 {
-		s.clocks = append(s.clocks, &shifted{begin: time.Now().Add(-time.Hour)})
+	for range nodes {
+		s.clocks = append(s.clocks, &shifted{begin: time.Now().Add(-time.Hour), passed: &s.passed})
 	}
-	s.Cluster = cluster.Start(t, cluster.Options{Config: config, Seams: func(i int, seams *server.Seams) {
+	s.Cluster = cluster.Start(t, cluster.Options{Nodes: nodes, Config: config, Seams: func(i int, seams *server.Seams) {
 		seams.Clock = s.clocks[i]
 		timing := seams.Timing
 		seams.Timing = func(to *replica.Timing) {
@@ -60,6 +75,12 @@ func startScheduled(t *testing.T, config func(int, *server.Config)) *scheduled {
 // tick returns when the scheduler has done something that fell due just now: material that is imported for three
 // seconds. What else was due then is done too.
 func (s *scheduled) tick(now func() time.Time) {
+	s.t.Helper()
+	s.tickAfter(now, 3*time.Second)
+}
+
+// tickAfter is tick with material that lasts so long, or longer if it expires on its way.
+func (s *scheduled) tickAfter(now func() time.Time, lasts time.Duration) {
 	s.t.Helper()
 	ctx, cl := background(s.t), s.Client()
 	k, err := cl.CreateKey(ctx, &kms.CreateKeyRequest{Origin: kms.OriginExternal})
@@ -79,9 +100,16 @@ func (s *scheduled) tick(now func() time.Time) {
 		s.t.Fatal(err)
 	}
 	before := s.recorded("DeleteExpiredKeyMaterial")
-	until := now().Add(3 * time.Second)
-	if _, err := cl.ImportKeyMaterial(ctx, &kms.ImportKeyMaterialRequest{KeyID: k.Key.KeyID, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ValidTo: &until}); err != nil {
-		s.t.Fatal(err)
+	for ; ; lasts *= 2 {
+		until := now().Add(lasts)
+		_, err := cl.ImportKeyMaterial(ctx, &kms.ImportKeyMaterialRequest{KeyID: k.Key.KeyID,
+			ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ValidTo: &until})
+		if err == nil {
+			break
+		}
+		if now().Before(until) {
+			s.t.Fatal(err)
+		}
 	}
 	s.Eventually(30*time.Second, "the expiry of imported material", func(context.Context) error {
 		if s.recorded("DeleteExpiredKeyMaterial") == before {
@@ -113,7 +141,8 @@ func (s *scheduled) recorded(event string) (n int) {
 }
 
 // TestScheduledWork has a key that is to be destroyed and one that is to be rotated. One clock that is wrong does
-// neither. When all clocks say that it is time, both are done once, whoever leads, stops or is sealed meanwhile.
+// neither. When all clocks say that it is time and a person agrees,
+// both are done once, whoever leads, stops or is sealed meanwhile.
 func TestScheduledWork(t *testing.T) {
 	t.Parallel()
 	s := startScheduled(t, nil)
@@ -161,6 +190,9 @@ func TestScheduledWork(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Eventually(30*time.Second, "the work that is due", func(ctx context.Context) error {
+		if _, err := cl.Release(ctx, &ceremony.ReleaseRequest{Destroy: true}); err != nil {
+			return err
+		}
 		if _, err := cl.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: doomed}); kms.CodeOf(err) != kms.CodeNotFound {
 			return fmt.Errorf("the key is not destroyed: %v", err)
 		}

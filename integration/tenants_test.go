@@ -362,6 +362,10 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			_, err := cl.RestoreSnapshot(ctx, &ceremony.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}})
 			return err
 		},
+		kms.OpRelease: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.Release(ctx, &ceremony.ReleaseRequest{})
+			return err
+		},
 		kms.OpReleaseRestored: func(ctx context.Context, cl *client.Client) error { return cl.ReleaseRestored(ctx) },
 		kms.OpSeal: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.Seal(ctx, &kms.SealRequest{Cluster: true})

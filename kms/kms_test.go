@@ -88,7 +88,8 @@ func TestAliasNames(t *testing.T) {
 func TestOperationsAreDeclaredOnce(t *testing.T) {
 	names, actions := map[string]bool{}, map[string]bool{}
 	for _, o := range Operations {
-		if names[o.Name] || actions[o.Action] && o != OpSearchKeys { // which is ListKeys with filters, under the same right
+		// SearchKeys is ListKeys with filters, and Release is ReleaseRestored that asks, each under the same right.
+		if names[o.Name] || actions[o.Action] && o != OpSearchKeys && o != OpRelease {
 			t.Errorf("%s or %s is declared twice", o.Name, o.Action)
 		}
 		names[o.Name], actions[o.Action] = true, true

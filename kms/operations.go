@@ -270,6 +270,9 @@ var (
 		Mutates: true, Revokes: true})
 	OpListLockedKeys = op[ListLockedKeysRequest, ListLockedKeysAnswer](Operation{
 		Name: "ListLockedKeys", Action: "lockstep:ListLockedKeys", Source: sourceLockstep, Resource: ResourceCluster})
+	OpRelease = op[ceremony.ReleaseRequest, ceremony.ReleaseAnswer](Operation{
+		Name: "Release", Action: "lockstep:ReleaseRestored", Source: sourceLockstep, Resource: ResourceCluster,
+		Mutates: true})
 	OpSeal = op[SealRequest, SealAnswer](Operation{
 		Name: "Seal", Action: "lockstep:Seal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 )
@@ -295,6 +298,7 @@ var keyOperations = []*Operation{
 	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
 	OpResetKeyPolicy, OpListLockedKeys,
 	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,
+	OpRelease,
 }
 
 // OperationByName returns the operation of that name.

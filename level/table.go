@@ -21,6 +21,7 @@ var Table = []*Feature{
 	MovedKeys,
 	ShortKeys,
 	ShortBatches,
+	SeenTime,
 }
 
 // Level 2.
@@ -75,3 +76,7 @@ var (
 	AutoUnseal = &Feature{Name: "Nodes that unseal by themselves", Level: 2, Calls: []string{"seal.held", "seal.peer.look", "seal.peer.apply", "seal.peer.prove"},
 		Fields: []string{"seal.Config.Wrappers", "seal.Wrapper.Name", "seal.Wrapper.Made", "seal.Wrapper.Epoch", "seal.Wrapper.Key", "seal.Wrapper.Root"}}
 )
+
+// SeenTime is the record of the time that the cluster has seen pass, and that log time can be set back.
+var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level: fsm.ClockLevel,
+	Schemas: []string{"fsm.Clock"}}

@@ -24,13 +24,16 @@ type State struct {
 
 	Applied, Opened uint64 // index of the last command applied, and opened; the latter 0 while sealed
 
-	Cluster    Cluster
-	Raft       Raft
-	Bolt       Bolt
-	Gossip     Gossip
-	Queues     []Queue
-	Scheduler  []Due
-	Keys       []KeyCount
+	Cluster   Cluster
+	Raft      Raft
+	Bolt      Bolt
+	Gossip    Gossip
+	Queues    []Queue
+	Scheduler []Due
+	Keys      []KeyCount
+	Held      int           // deletions that wait for a release
+	TimeAhead time.Duration // of log time against the voters' clocks; 0 up to a minute
+
 	Unreadable int // live records that do not open; -1 while sealed
 	OldKeys    int // live records under keys that a rekey has replaced; -1 while sealed
 

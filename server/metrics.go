@@ -134,7 +134,8 @@ func (n *node) addKeys(s *metrics.State) {
 	for kind, count := range view.KeyKinds() {
 		s.Keys = append(s.Keys, metrics.KeyCount{Spec: string(kind.Spec), State: string(kind.State), Keys: count})
 	}
-	now := n.replica.LogNow()
+	s.Held, s.TimeAhead = n.heldDeletions(), n.replica.Ahead()
+	now := n.replica.Clock()
 	s.Scheduler = make([]metrics.Due, len(kms.ScheduledEvents))
 	for i, event := range kms.ScheduledEvents {
 		s.Scheduler[i].Event = event

@@ -24,14 +24,6 @@ func (n *node) replaced() {
 	n.tell(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
 }
 
-// held reminds of what waits after a restore.
-func (n *node) held() string {
-	if !n.fsm.View().Held() {
-		return ""
-	}
-	return "the cluster was restored from a backup, and no key is rotated or deleted by itself before 'lockstep operator snapshot release'"
-}
-
 // StageFirst implements sys.Node.
 func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.StageSnapshotRequest) error {
 	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {

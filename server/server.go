@@ -472,7 +472,7 @@ func (n *node) bound() time.Duration {
 // node cannot know.
 func (n *node) longestBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
-		return v.LongestRevocationBound(v.LogTime())
+		return v.LongestRevocationBound(min(v.LogTime(), n.replica.Clock()))
 	}
 	return kms.MaxRevocationBound
 }

@@ -449,9 +449,14 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r *ceremony.RestoreSnapsho
 	return do[ceremony.RestoreSnapshotAnswer](ctx, c, c.routes["RestoreSnapshot"][0], r, opts)
 }
 
-// ReleaseRestored lets rotations and deletions go on that were due in a restored state.
+// ReleaseRestored is Release without agreeing: it fails if keys would go at once.
 func (c *Client) ReleaseRestored(ctx context.Context, opts ...Option) error {
 	return c.call(ctx, c.routes["ReleaseRestored"][0], nil, new(kms.Empty), opts)
+}
+
+// Release lets deletions go on that are held after a restore, a recovery, an outage or a jump of the clocks.
+func (c *Client) Release(ctx context.Context, r *ceremony.ReleaseRequest, opts ...Option) (*ceremony.ReleaseAnswer, error) {
+	return do[ceremony.ReleaseAnswer](ctx, c, c.routes["Release"][0], r, opts)
 }
 
 // ResetKeyPolicy gives a key of any account its default policy, with a threshold of the key shares.

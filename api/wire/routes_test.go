@@ -70,6 +70,7 @@ var named = map[*kms.Operation][]string{
 	kms.OpSaveSnapshot:        {"GET /v1/sys/snapshot"},
 	kms.OpStageSnapshot:       {"POST /v1/sys/snapshot/stage"},
 	kms.OpRestoreSnapshot:     {"POST /v1/sys/snapshot/restore"},
+	kms.OpRelease:             {"POST /v1/sys/release"},
 	kms.OpReleaseRestored:     {"POST /v1/sys/snapshot/release"},
 	kms.OpSeal:                {"POST /v1/sys/seal"},
 

@@ -169,6 +169,7 @@ var answers = map[*kms.Operation]any{
 	kms.OpGetAutoUnseal:       &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}, {Name: "file:0c0d", CreatedAt: testTime, Void: true}}},
 	kms.OpAddAutoUnseal:       &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}}},
 	kms.OpRemoveAutoUnseal:    &ceremony.AutoUnsealAnswer{},
+	kms.OpRelease:             &ceremony.ReleaseAnswer{Released: true},
 	kms.OpReleaseRestored:     &kms.Empty{},
 	kms.OpSeal:                &kms.SealAnswer{Sealed: []string{"node-0", "node-1"}, Unreachable: []string{"node-2"}},
 	kms.OpScheduleKeyDeletion: pendingAnswer, kms.OpCancelKeyDeletion: keyAnswer, kms.OpUpdateKeyDescription: keyAnswer,

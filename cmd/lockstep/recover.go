@@ -53,6 +53,11 @@ put them back instead, and nothing is lost.
 What only the lost nodes had acknowledged is lost. A recovered node does not start while others of its
 cluster have a leader: then no majority was lost.
 
+Deletions of keys that are pending in the directory are held, since they may
+have been cancelled later. Cancel them again or let them go on with 'lockstep
+operator snapshot release'. If a directory that you kept has keys that this one
+lacks, 'lockstep operator snapshot merge DIR' brings them over.
+
 LAST INDEX is the newest entry in the directory, and HEARD OF is the newest that the node knew any member
 to have. The cluster may have gone further without the node hearing of it.`,
 		Example: `  lockstep operator recover --dry-run --data-dir /kept/kms1 --data-dir /kept/kms2
@@ -87,6 +92,7 @@ to have. The cluster may have gone further without the node hearing of it.`,
 				cli.Given(w, "LEFT BEHIND SINCE", answer.LeftBehind)
 				if answer.Recovered {
 					cli.Row(w, "NEXT", "start and unseal this node, then the others without their old data directories: move those away and keep them")
+					cli.Row(w, "THEN", "lockstep operator snapshot release, for held deletions")
 				}
 			})
 		},

@@ -1,32 +1,132 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 func (a commands) snapshotRelease() *cobra.Command {
+	var dry, yes bool
 	cmd := &cobra.Command{
-		Use: "release", Short: "Resume scheduled rotations and deletions after a restore", Args: cobra.NoArgs,
-		Long: `After a restore, scheduled rotations and deletions are paused, because you may have cancelled some since the
-backup. Review the keys pending deletion ('lockstep key list'), cancel those deletions again, then run this
-command.`,
-		Example: "  lockstep operator snapshot release",
+		Use: "release", Short: "Resume deletions after a restore, recovery, outage or clock jump", Args: cobra.NoArgs,
+		Long: `Deletions of keys are held when their waiting period proves nothing: after a
+restore or a recovery, which may have lost a cancellation, and when their date
+passed while the cluster was off or sealed, or the clocks jumped over it. After
+a restore, rotations are held, too.
+
+  1. Make sure that the nodes' clocks are right.
+  2. Run this command with --dry-run: it lists what is held.
+  3. Keep what you still need: 'lockstep key cancel-deletion KEY'.
+  4. Run this command. The remaining deletions go on.
+
+Keys whose date has passed are destroyed within minutes, so it asks first, and
+without a terminal it needs --yes. If wrong clocks have left the cluster's time
+in the future, it also sets that back.`,
+		Example: `  lockstep operator snapshot release --dry-run
+  lockstep operator snapshot release`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Connect()
 			if err != nil {
 				return err
 			}
-			if err := c.ReleaseRestored(cmd.Context()); err != nil {
+			answer, err := releaseHeld(cmd.Context(), c, &ceremony.ReleaseRequest{DryRun: dry, Destroy: yes})
+			for err == nil && !dry && !answer.Released { // again if more dates have passed since the question
+				if err := a.agreeToRelease(answer); err != nil {
+					return err
+				}
+				answer, err = c.Release(cmd.Context(), &ceremony.ReleaseRequest{Agreed: answer.List})
+			}
+			if err != nil {
 				return err
 			}
-			return a.Print(&kms.Empty{}, func(w io.Writer) { fmt.Fprintln(w, "Rotations and deletions are done when they are due.") })
+			return a.Print(answer, func(w io.Writer) { releaseTable(w, answer) })
 		},
 	}
-	return cli.Calls(cmd, "ReleaseRestored")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what is held")
+	cmd.Flags().BoolVar(&yes, "yes", false, "let keys whose date has passed be destroyed")
+	return cli.Calls(cmd, "Release", "ReleaseRestored")
+}
+
+// releaseHeld is Release. A node of an earlier release cannot say what it would destroy, so it is told only with --yes.
+func releaseHeld(ctx context.Context, c *client.Client, q *ceremony.ReleaseRequest) (*ceremony.ReleaseAnswer, error) {
+	answer, err := c.Release(ctx, q)
+	switch {
+	case kms.CodeOf(err) != kms.CodeNotFound:
+		return answer, err
+	case q.DryRun || !q.Destroy:
+		return nil, errors.New("this node runs an earlier release and cannot say what would be destroyed: " +
+			"ask an upgraded node, or review 'lockstep key list' and add --yes")
+	}
+	return &ceremony.ReleaseAnswer{Released: true, Keys: []ceremony.HeldKey{}}, c.ReleaseRestored(ctx)
+}
+
+// agreeToRelease has a person at a terminal agree to the keys that go at once.
+func (a commands) agreeToRelease(answer *ceremony.ReleaseAnswer) error {
+	if !a.Asks() {
+		if err := a.Print(answer, func(w io.Writer) { releaseTable(w, answer) }); err != nil {
+			return err
+		}
+		return fmt.Errorf("nothing was released: it would destroy the material of %s at once; keep what you need "+
+			"with 'lockstep key cancel-deletion KEY', then add --yes", numbered(answer.Passed, "key"))
+	}
+	var question strings.Builder
+	heldTable(&question, answer)
+	fmt.Fprintf(&question, "This destroys the material of %s within minutes, for good.\n"+
+		"To keep a key: lockstep key cancel-deletion KEY\nType yes to go on: ", numbered(answer.Passed, "key"))
+	typed, err := a.Ask(question.String())
+	if err == nil && typed != "yes" {
+		err = errors.New("nothing was released")
+	}
+	return err
+}
+
+// heldTable lists what is held. An ARN alone fills a line of 80 columns.
+func heldTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
+	for _, k := range answer.Keys {
+		when := "on its date, "
+		if k.Passed {
+			when = "at once: its date was "
+		}
+		fmt.Fprintf(w, "%s\n  %s goes %s%s\n", k.ARN, k.What, when, k.Date.UTC().Format(time.RFC3339))
+	}
+	if more := answer.Held - len(answer.Keys); more > 0 {
+		fmt.Fprintf(w, "and %d more\n", more)
+	}
+	if answer.Held > 0 || answer.AheadSeconds > 0 {
+		fmt.Fprintf(w, "By the nodes' clocks it is %s.\n", answer.Now.UTC().Format(time.RFC3339))
+	}
+}
+
+func releaseTable(w io.Writer, answer *ceremony.ReleaseAnswer) {
+	heldTable(w, answer)
+	ahead := time.Duration(answer.AheadSeconds) * time.Second
+	switch {
+	case ahead == 0:
+	case !answer.SetBack:
+		fmt.Fprintf(w, "The cluster's time stays %v ahead. To set it back, take level 3\n"+
+			"('lockstep operator level') and release again.\n", ahead)
+	case answer.Released:
+		fmt.Fprintf(w, "The cluster's time was set back by %v.\n", ahead)
+	default:
+		fmt.Fprintf(w, "A release sets the cluster's time back by %v.\n", ahead)
+	}
+	switch {
+	case answer.Released:
+		fmt.Fprintln(w, "Rotations and deletions are done when they are due.")
+	case answer.Held == 0:
+		fmt.Fprintln(w, "No deletion is held. Nothing was changed.")
+	default:
+		fmt.Fprintln(w, "Nothing was changed.")
+	}
 }

@@ -232,6 +232,8 @@ var shapes = map[string]*Shape{
 		Says: "A node name has 1 to 63 characters of a-z, 0-9, '.' and '-', and begins and ends with a letter or digit."},
 	"StageID": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Says: "A stage is named by 32 hexadecimal digits in lower case."},
+	"HeldList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
+		Says: "What a release may destroy is named by the list of an earlier answer: 32 hexadecimal digits."},
 	"RevivedList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Says: "What a restore may bring back is named by the list of an earlier answer: 32 hexadecimal digits in lower case."},
 	"KeyFingerprint": {Pattern: pattern(`SHA256:[0-9a-fA-F]{64}`), Code: kms.CodeValidation,

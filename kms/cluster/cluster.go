@@ -47,7 +47,6 @@ func clusterUses(all map[*kms.Operation]*gate.Use) {
 	all[kms.OpSaveSnapshot] = gate.Acting(nil, saveSnapshot)
 	all[kms.OpStageSnapshot] = gate.Acting(nil, stageSnapshot)
 	all[kms.OpRestoreSnapshot] = gate.Acting(nil, restoreSnapshot, gate.Tells(restoreElements))
-	all[kms.OpReleaseRestored] = gate.Acting(nil, releaseRestored)
 	all[kms.OpSeal] = gate.Acting(nil, sealNodes, gate.Urgent, gate.Tells(sealElements))
 }
 

@@ -82,7 +82,8 @@ func resealPart(ctx context.Context, s *gate.Gate, from fsm.Ref) (part catalog.R
 func retire(ctx context.Context, s *gate.Gate) error {
 	due := func(v *catalog.View) bool {
 		end, unused := v.TermsEnd()
-		return end > 0 && unused && s.Replica.Due(end)
+		clock, from := v.State().Clock(), end-fsm.TombstoneAge // no term waits longer than that
+		return end > 0 && unused && clock.Elapsed(from, end) && s.Replica.Due(clock.End(from, end))
 	}
 	if v := s.Catalog.View(); v == nil || !due(v) {
 		return nil

@@ -35,8 +35,3 @@ func RestoreElements(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
 	return []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)), audit.Int("keys", int64(a.Keys)),
 		audit.Int("unreadable", int64(a.Unreadable)), audit.Int("revived", int64(len(a.Revived)+a.Others)), {Key: "at", Value: audit.Stamp(a.At)}}
 }
-
-func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
-	index, err := r.Cluster.ReleaseRestored(ctx)
-	return &kms.Empty{}, index, err
-}

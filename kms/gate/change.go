@@ -176,8 +176,18 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 	return c.Answer, nil
 }
 
-// LogNow is log time as this node reads it; it never goes back.
-func (r *Request) LogNow() int64 { return max(r.Replica.LogNow(), r.View.LogTime()) }
+// LogNow is the time of what the request dates, in ms: the voters' clocks, and not before the last change unless wrong
+// clocks have dated that.
+func (r *Request) LogNow() int64 {
+	now := r.Replica.Clock()
+	if last := r.View.LogTime(); last-now <= fsm.TimeAhead {
+		return max(now, last)
+	}
+	return now
+}
+
+// based is what a transaction that is built now has as Based.
+func (r *Request) based() int64 { return max(r.Replica.Clock(), r.View.LogTime()) }
 
 // newTxnID returns a random transaction id.
 func newTxnID() (id fsm.TxnID) {
@@ -187,7 +197,7 @@ func newTxnID() (id fsm.TxnID) {
 
 // identify gives the transaction its id, and says whether the view remembers it.
 func (r *Request) identify(txn *fsm.Txn) (known bool, err error) {
-	txn.Based = r.LogNow()
+	txn.Based = r.based()
 	key := r.Call.IdempotencyKey
 	if key == "" {
 		txn.ID = newTxnID()

@@ -31,11 +31,13 @@ type Replica interface {
 	// AwaitAll returns when every member opened the index, sealed itself or is past its last
 	// possible lease; when ctx ends first, with the members still awaited and no error.
 	AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error)
-	// LogNow returns the node's reading of log time, in ms.
-	LogNow() int64
+	// Clock returns the node's reading of the voters' median clock, in ms.
+	Clock() int64
 	// Due reports, on the leader, whether a majority of the voters say that t, in ms, has passed, and no
 	// election or clock jump is recent: what the scheduler does asks it.
 	Due(t int64) bool
+	// Seen returns what a state says of the time that the cluster has seen pass.
+	Seen(v *fsm.View) fsm.Clock
 }
 
 // Cluster is the membership as operations see it. Errors are *kms.Error.
@@ -58,11 +60,10 @@ type Cluster interface {
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
 	// SaveSnapshot returns a backup of the state that this node has now.
 	SaveSnapshot() *ceremony.SnapshotAnswer
-	// StageSnapshot brings a part of a backup to the cluster, RestoreSnapshot puts the staged state in the place of the cluster's, and
-	// ReleaseRestored lets what is due of a restored state be done.
+	// StageSnapshot brings a part of a backup to the cluster.
+	// RestoreSnapshot puts the staged state in the place of the cluster's.
 	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)
 	RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (answer *ceremony.RestoreSnapshotAnswer, index uint64, err error)
-	ReleaseRestored(ctx context.Context) (index uint64, err error)
 	// Copies says how far back the copies of records go that this node keeps.
 	Copies() ceremony.Copies
 	// Ask puts a question to the other members, whose services answer it with Gate.Answer, and returns what

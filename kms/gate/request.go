@@ -306,6 +306,11 @@ func (r *Request) authenticate() error {
 	if err != nil {
 		return err
 	}
+	if s := p.Session; s != nil {
+		if err := s.CheckIssued(r.started.UnixMilli()); err != nil && s.CheckIssued(r.LogNow()) != nil {
+			return err // by this node's clock and by the voters', so that one wrong clock ends no session
+		}
+	}
 	r.Principal, r.Scope.Account = p, p.Account
 	return nil
 }

@@ -243,6 +243,11 @@ func issue(r *gate.Request, i *catalog.Identity, w wanted, s *auth.Session) (any
 			return nil, kms.Errorf(kms.CodeMalformedPolicy, "There is no policy %s in the account of the role.", kms.Printable(arn))
 		}
 	}
+	if i.ValidFrom > r.LogNow()+auth.IssuedAhead {
+		return nil, kms.Errorf(kms.CodeConflict, "The sessions of this role were revoked by clocks that were ahead, "+
+			"up to %s. Revoke them again with right clocks: 'lockstep role revoke-sessions %s'.",
+			audit.Stamp(kms.Time(i.ValidFrom)), i.Name)
+	}
 	s.Role, s.RoleID, s.Generation, s.Name = i.Name, i.ID, i.Generation, w.name
 	s.Policy, s.PolicyARNs = string(w.policy), w.policies
 	// A key may be given twice.

@@ -29,6 +29,7 @@ func Bind(t *gate.Table) {
 		"GrantOrGrantee": gate.Texted(takeGrantOrGrantee),
 	})
 	keyUses(t.Uses)
+	releaseUses(t.Uses)
 	aliasUses(t.Uses)
 	tagUses(t.Uses)
 	policyUses(t.Uses)
@@ -473,7 +474,7 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	}
 	window := gate.OrElse(q.PendingWindowInDays, defaultWindow)
 	changed := k.Key
-	changed.State, changed.Window, changed.Deletion = kms.StatePendingDeletion, int32(window), r.LogNow()+int64(window)*day
+	changed.State, changed.Window, changed.Deletion = kms.StatePendingDeletion, int32(window), windowEnd(r, int32(window))
 	if k.Primary() && len(k.MultiRegion.Regions) > 1 {
 		changed.State, changed.Deletion = kms.StatePendingReplicaDeletion, 0
 	}
@@ -522,23 +523,17 @@ func replayDeletion(r *gate.Request, rs *gate.Records) (any, error) {
 	return deletionAnswer(r, k, u), nil
 }
 
-// cancelDeletion brings a key back, disabled. That is not possible once its day has come, since parts of it may be destroyed already. It is
-// possible in a restored state that was not released yet: nothing is destroyed there.
+// cancelDeletion brings a key back, disabled. That is possible as long as it has its material, whatever the date.
 func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
 	k, c, err := begin(r, "key.deletion_cancelled")
 	if err != nil {
 		return nil, err
 	}
-	due := k.Deletion > 0 && r.LogNow() >= k.Deletion
-	if r.View.Held() {
-		due = false
-		c.Guard(r.View.Guard(fsm.Ref{Kind: fsm.KindRestore, ID: fsm.ReleasedID}))
-	}
-	if k.Destroying || due {
-		return nil, kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: its deletion date has come.", k.ARN)
+	if err := guardMaterial(r, c, k); err != nil {
+		return nil, err
 	}
 	changed := k.Key
-	changed.Window, changed.Deletion = 0, 0
+	changed.Window, changed.Deletion, changed.Destroying = 0, 0, false
 	changed.State = k.AfterCancel()
 	return finish(r, c, &changed)
 }

@@ -14,7 +14,8 @@ import (
 
 // The scheduler rotates, expires and destroys what is due. It runs wherever the leader is. When something
 // is due stands in the key's record, and whoever does it guards that record: two leaders, or one that lost an
-// answer, never do it twice. Nothing is done before a majority of the voters say that its time has come.
+// answer, never do it twice. Nothing is done before a majority of the voters say that its time has come, and
+// nothing is destroyed before its wait is over: see held.go.
 
 const (
 	dueBatch      = 1 << 17 // keys that one run looks at: those that fail again and again stand before the others
@@ -30,7 +31,7 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
-	for _, k := range view.Due(max(s.Replica.LogNow(), view.LogTime()), dueBatch) {
+	for _, k := range view.Due(s.Replica.Clock(), dueBatch) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -131,13 +132,14 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 		return step{}, err
 	}
 	due := func(at int64) bool { return at > 0 && r.LogNow() >= at && r.Replica.Due(at) }
-	switch {
-	case k.State == kms.StatePendingDeletion && due(k.Deletion):
+	over := func(w wait) bool { return w.isOver(r) }
+	switch m := expired(k, over); {
+	case k.State == kms.StatePendingDeletion && over(deletionWait(&k.Key)):
 		return destroyStep(r, k), nil
-	case expired(k, due) != "":
+	case m != nil:
 		return step{k, "key.material_expired", kms.EventDeleteExpiredKeyMaterial, func(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 			changed := k.Key
-			return dropMaterial(r, c, k, &changed, expired(k, due))
+			return dropMaterial(r, c, k, &changed, m.ID)
 		}}, nil
 	case k.Rotation != nil && k.State == kms.StateEnabled && due(k.Rotation.Next):
 		return step{k, "key.rotated", kms.EventRotateKey, rotateDue}, nil
@@ -145,18 +147,18 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	return step{}, nil
 }
 
-// expired returns the id of imported material whose time has come, or "".
-func expired(k *catalog.Key, due func(int64) bool) string {
+// expired returns imported material whose wait is over, or nil.
+func expired(k *catalog.Key, over func(wait) bool) *kms.Material {
 	all := k.Materials
 	if k.Announced != nil {
 		all = append(slices.Clone(all), *k.Announced)
 	}
 	for i := range all {
-		if !all[i].Missing && due(all[i].Expires) {
-			return all[i].ID
+		if !all[i].Missing && all[i].Expires > 0 && over(expiryWait(&all[i])) {
+			return &all[i]
 		}
 	}
-	return ""
+	return nil
 }
 
 // rotateDue gives a key new material when its period is over. The next date counts from this one, not from when it
@@ -177,8 +179,8 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 }
 
 // destroyStep returns the next part of a key's destruction. Its grants and most of many materials go first,
-// in transactions of their own, and then the key with what is left. Nobody can cancel any more, so it does not
-// matter where another leader goes on.
+// in transactions of their own, and then the key with what is left. Each part guards the key, so a
+// cancellation stops the rest, and it does not matter where another leader goes on.
 func destroyStep(r *gate.Request, k *catalog.Key) step {
 	grants := len(r.View.Grants(k.Scope, k.Raw, "", 1)) > 0
 	materials := len(k.Materials) > manyMaterials && !sharesMaterial(r, k) && len(liveMaterials(r, k)) > manyMaterials
@@ -276,7 +278,7 @@ func leaveRelated(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		left := slices.DeleteFunc(slices.Clone(k.MultiRegion.Regions), func(region string) bool { return region == k.Scope.Region })
 		changed.MultiRegion = &kms.MultiRegion{Primary: k.MultiRegion.Primary, Regions: left}
 		if changed.State == kms.StatePendingReplicaDeletion && len(left) == 1 {
-			changed.State, changed.Deletion = kms.StatePendingDeletion, r.LogNow()+int64(changed.Window)*day
+			changed.State, changed.Deletion = kms.StatePendingDeletion, windowEnd(r, changed.Window)
 		}
 		if err := writeKey(r, c, &changed); err != nil {
 			return err

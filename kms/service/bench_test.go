@@ -21,8 +21,9 @@ func (idle) Propose(context.Context, *fsm.Txn) (fsm.Outcome, error)     { panic(
 func (idle) Confirm(context.Context) error                              { panic("a hop") }
 func (idle) Lease() error                                               { return nil }
 func (idle) AwaitAll(context.Context, uint64) (who []string, err error) { return nil, nil }
+func (idle) Seen(*fsm.View) fsm.Clock                                   { return fsm.Clock{} }
 func (idle) Due(int64) bool                                             { return false }
-func (idle) LogNow() int64                                              { return servicetest.Epoch }
+func (idle) Clock() int64                                               { return servicetest.Epoch }
 
 // discard is a sink that costs nothing.
 type discard struct{}

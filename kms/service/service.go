@@ -34,6 +34,15 @@ func New(c gate.Config) *Service {
 // returns the first error, after it has tried the other keys.
 func (s *Service) RunDue(ctx context.Context) error { return keys.RunDue(ctx, s.Gate) }
 
+// Held counts the deletions that wait for a release, among the limit keys that are due first. It is 0 while sealed.
+func (s *Service) Held(limit int) int {
+	view := s.Catalog.View()
+	if view == nil {
+		return 0
+	}
+	return len(keys.Held(view, s.Replica.Seen(view.State()), s.Replica.Clock(), limit))
+}
+
 // Reseal seals records anew that are sealed under keys which a rekey has replaced. The leader calls it again and again.
 func (s *Service) Reseal(ctx context.Context) error { return cluster.Reseal(ctx, s.Gate) }
 

@@ -45,11 +45,13 @@ func (r *Replica) stamp(g *leadership) int64 {
 }
 
 // median is the voters' median clock now.
-func (r *Replica) median(g *leadership) int64 {
+func (r *Replica) median(g *leadership) int64 { return r.medianAt(g, r.clock.Boot()) }
+
+func (r *Replica) medianAt(g *leadership, boot time.Duration) int64 {
 	voters := r.voterIDs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.clocks.Median(voters, r.clock.Boot())
+	return g.clocks.Median(voters, boot)
 }
 
 // LogNow is the log time in Unix milliseconds that a proposal made now would get, as far as known here. It stays ahead

@@ -6,17 +6,23 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/server/replica/logtime"
 )
 
 // watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Whatever ends by time asks
 // that record, so nothing is destroyed on the strength of a jump that a leader had no time to write down.
 func (r *Replica) watchTime(g *leadership) {
+	v := r.fsm.View()
 	if r.refusesProposals() != nil || r.split.Load() || !g.noting.CompareAndSwap(false, true) {
 		return
 	}
-	v := r.fsm.View()
-	next, line, write := r.readTime(g, v.Clock())
+	if !level.Taken(v, level.SeenTime) {
+		g.found = r.median(g)
+		g.noting.Store(false)
+		return
+	}
+	next, line, write := r.readTime(g, v.ClockAt(g.found))
 	if !write {
 		g.measured = line
 		g.noting.Store(false)
@@ -40,7 +46,8 @@ func (r *Replica) watchTime(g *leadership) {
 // readTime compares the voters' clocks with the time that this leader has measured on its boot clock, or else with the
 // time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be written.
 func (r *Replica) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logtime.Sample, write bool) {
-	boot, now := r.clock.Boot(), r.median(g)
+	boot := r.clock.Boot()
+	now := r.medianAt(g, boot)
 	first := c.Seen == 0
 	if first {
 		c.Seen = g.found
@@ -79,6 +86,9 @@ func (r *Replica) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	}
 	return nil
 }
+
+// Seen returns what a state says of the time that the cluster has seen pass.
+func (r *Replica) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(r.Clock()) }
 
 // Elapsed is Due for the end of a wait from one time until another, in which gaps do not count.
 func (r *Replica) Elapsed(from, until int64) bool {

@@ -34,7 +34,7 @@ type leadership struct {
 	raising atomic.Bool // the next level is being taken
 	noting  atomic.Bool // the time is being looked at or noted
 
-	found    int64           // the cluster's time as this node knew it before it led, in ms; set before g is public
+	found    int64           // guarded by noting once g is public: the time, in ms, that a first Clock begins at
 	measured *logtime.Sample // guarded by noting: since when this leader has measured time; nil while it is sealed
 
 	// entry lets everyEntry nodes join at a time, or a level be taken: nobody comes in meanwhile who does not know it.

@@ -322,14 +322,3 @@ func (k *Keeper) drop(ctx context.Context, which func(fsm.ID) bool) (index uint6
 	}
 	return index
 }
-
-// ReleaseRestored implements gate.Cluster.
-func (k *Keeper) ReleaseRestored(ctx context.Context) (uint64, error) {
-	v := k.FSM.View()
-	if !v.Held() {
-		return v.Index(), nil
-	}
-	out, err := k.write(ctx, "restore.released", nil,
-		fsm.Write{Kind: fsm.KindRestore, ID: fsm.ReleasedID, Revision: v.NextRevision(fsm.KindRestore, fsm.ReleasedID), Body: []byte{0}})
-	return out.Index, err
-}

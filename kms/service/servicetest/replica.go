@@ -91,19 +91,22 @@ func (r replica) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
 	return nil, nil
 }
 
-// LogNow implements gate.Replica.
-func (r replica) LogNow() int64 {
+// Clock implements gate.Replica.
+func (r replica) Clock() int64 {
 	r.cluster.mu.Lock()
 	defer r.cluster.mu.Unlock()
 	return r.cluster.now
 }
+
+// Seen implements gate.Replica. The time that a test moves on has really passed.
+func (r replica) Seen(v *fsm.View) fsm.Clock { return v.Clock() }
 
 // Due implements gate.Replica.
 func (r replica) Due(t int64) bool {
 	if f := r.note(func(*Counts) {}); f.Due != nil {
 		return f.Due(t)
 	}
-	return t <= r.LogNow()
+	return t <= r.Clock()
 }
 
 // members is the membership as a node sees it.
@@ -187,9 +190,6 @@ func (m members) RestoreSnapshot(ctx context.Context, _ *ceremony.RestoreSnapsho
 	index, err := m.AllowMember(ctx, "")
 	return &ceremony.RestoreSnapshotAnswer{}, index, err
 }
-
-// ReleaseRestored implements gate.Cluster.
-func (m members) ReleaseRestored(ctx context.Context) (uint64, error) { return m.AllowMember(ctx, "") }
 
 // Copies implements gate.Cluster. A node of a test keeps nothing, unless it is told.
 func (m members) Copies() ceremony.Copies {

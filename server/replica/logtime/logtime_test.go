@@ -49,3 +49,18 @@ func TestClockMedian(t *testing.T) {
 		t.Error("due does not ask the majority")
 	}
 }
+
+func TestOnlyAMajorityMovesTheMedianBack(t *testing.T) {
+	const now, behind = 1_000_000_000, 5000
+	voters := []string{"a", "b", "c"}
+	c := New(now, 0)
+	c.Note("a", Sample{Wall: now})
+	c.Note("b", Sample{Wall: behind})
+	if got := c.Next(voters, 0); got != now {
+		t.Errorf("one clock behind and one away: %d", got)
+	}
+	c.Note("c", Sample{Wall: behind})
+	if got := c.Next(voters, 0); got != behind {
+		t.Errorf("two clocks behind: %d", got)
+	}
+}
