@@ -29,6 +29,13 @@ func (s *scheduled) setClocks(by time.Duration) {
 	}
 }
 
+// jumpBack is setClocks, and returns when the nodes go by them. Nothing expires then, so there is no turn to wait for.
+func (s *scheduled) jumpBack(by time.Duration) {
+	s.t.Helper()
+	s.setClocks(by)
+	s.followed()
+}
+
 // jump is setClocks, and returns when the nodes go by them.
 func (s *scheduled) jump(by time.Duration) {
 	s.t.Helper()
@@ -46,6 +53,12 @@ func (s *scheduled) pass(d time.Duration) {
 // inStep returns when every node goes by the clocks, and the leader has had a turn to note them.
 func (s *scheduled) inStep() {
 	s.t.Helper()
+	s.followed()
+	s.turn()
+}
+
+func (s *scheduled) followed() {
+	s.t.Helper()
 	s.Eventually(30*time.Second, "the cluster to follow its clocks", func(ctx context.Context) error {
 		for _, n := range s.Nodes {
 			a, err := n.Client().Release(ctx, &ceremony.ReleaseRequest{DryRun: true})
@@ -58,7 +71,6 @@ func (s *scheduled) inStep() {
 		}
 		return nil
 	})
-	s.turn()
 }
 
 // turn returns when the scheduler has done something that fell due just now, and so whatever else it may do.
@@ -201,8 +213,19 @@ func TestDeletionIsWaitedOut(t *testing.T) {
 
 func TestDeletionScheduledWhileClocksAreBehind(t *testing.T) {
 	s := startAlone(t)
-	s.jump(-8 * wholeDay)
 	doomed := s.doom("doomed")
+	s.jumpBack(-8 * wholeDay)
+	s.Eventually(30*time.Second, "a date by the wrong clocks", func(ctx context.Context) error {
+		if _, err := s.Client().CancelKeyDeletion(ctx, &kms.KeyRequest{KeyID: doomed}); err != nil {
+			return err
+		}
+		q := &kms.ScheduleKeyDeletionRequest{KeyID: doomed, PendingWindowInDays: new(7)}
+		a, err := s.Client().ScheduleKeyDeletion(ctx, q)
+		if err == nil && a.Key.DeletionDate.After(time.Now()) {
+			err = fmt.Errorf("it is %v", a.Key.DeletionDate)
+		}
+		return err
+	})
 	s.jump(0)
 	if !s.exists(doomed) {
 		t.Fatal("the key is gone")
@@ -225,7 +248,7 @@ func TestClocksComeBack(t *testing.T) {
 	doomed := s.doom("doomed")
 	s.jump(8 * wholeDay)
 	ahead, _ := session()
-	s.jump(0)
+	s.jumpBack(0)
 	s.warns("time is 8 days ahead")
 	if _, err := ahead.GetCallerIdentity(ctx); kms.CodeOf(err) != kms.CodeUnauthenticated {
 		t.Errorf("a session that is dated next week: %v", err)

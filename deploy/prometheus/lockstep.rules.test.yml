@@ -401,6 +401,54 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 6m
         exp_samples: []
+  - name: LockstepTimeAhead fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_time_ahead_seconds{job="lockstep",instance="a"}'
+        values: '691200x40'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepTimeAhead"}'
+            value: 1
+  - name: LockstepTimeAhead is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_time_ahead_seconds{job="lockstep",instance="a"}'
+        values: '691200x10 0x30'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
+  - name: LockstepDeletionsHeld fires
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_deletions_held{job="lockstep",instance="a"}'
+        values: '2x40'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - labels: '{alertname="LockstepDeletionsHeld"}'
+            value: 1
+  - name: LockstepDeletionsHeld is silent
+    interval: 15s
+    input_series:
+      - series: 'up{job="lockstep",instance="a"}'
+        values: '1x2000'
+      - series: 'lockstep_deletions_held{job="lockstep",instance="a"}'
+        values: '2x10 0x30'
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: []
   - name: LockstepStateDiffers fires
     interval: 15s
     input_series:

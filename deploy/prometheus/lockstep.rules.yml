@@ -84,6 +84,22 @@ groups:
           summary: "The clock of {{ $labels.instance }} is off"
           description: "The clock is more than 10 s from the voters' median, or that is not known. As leader the node would do no scheduled work."
           runbook: "Repair time synchronization on the node; lockstep_clock_offset_seconds says by how much it is off."
+      - alert: LockstepTimeAhead
+        expr: max by (job) (lockstep_time_ahead_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The time of {{ $labels.job }} is ahead of its clocks"
+          description: "The clocks of most voters were ahead, or are behind now."
+          runbook: "Repair time synchronization on all nodes. Then 'lockstep operator snapshot release' sets the cluster's time back."
+      - alert: LockstepDeletionsHeld
+        expr: max by (job) (lockstep_deletions_held) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Deletions of keys in {{ $labels.job }} are held"
+          description: "The cluster has not seen their waiting period pass: it was restored, recovered, off or sealed, or its clocks jumped."
+          runbook: "Check the nodes' clocks. 'lockstep operator snapshot release --dry-run' lists the keys. Cancel the deletions that you do not want, then release."
       - alert: LockstepStateDiffers
         expr: lockstep_quarantined == 1 or lockstep_digest_split == 1
         labels: {severity: critical}
