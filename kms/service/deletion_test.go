@@ -54,8 +54,13 @@ func (w *world) schedule(t testing.TB, key string, days int) kms.KeyMetadata {
 	return w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(days)}).(*kms.KeyAnswer).Key
 }
 
-// A cancellation that was decided in time and comes late finds that the destruction began.
+// A cancellation that comes after the destruction began keeps the key, unless material is gone by then.
 func TestLateCancellation(t *testing.T) {
+	t.Run("grants are gone", func(t *testing.T) { cancelLate(t, false, "") })
+	t.Run("material is gone", func(t *testing.T) { cancelLate(t, true, kms.CodeInvalidState) })
+}
+
+func cancelLate(t *testing.T, materialGoes bool, code kms.Code) {
 	w := newWorld(t, servicetest.Options{})
 	n := w.Cluster.Node(servicetest.Options{})
 	key := w.CreateKey(w.alice)
@@ -76,10 +81,19 @@ func TestLateCancellation(t *testing.T) {
 			w.Advance(time.Second)
 			caughtUp(t, n)
 			n.RunDue(t.Context())
+		} else if materialGoes { // after the cancellation was decided again, and found the material
+			materialGoes = false
+			v := w.State()
+			v.Ascend(fsm.KindMaterial, "", func(id fsm.ID, r fsm.Record) bool {
+				gone := fsm.Write{Kind: fsm.KindMaterial, ID: id, Revision: v.NextRevision(fsm.KindMaterial, id),
+					Term: r.Term, Delete: true, Body: r.Body}
+				w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test", Based: w.Now(), Writes: []fsm.Write{gone}})
+				return true
+			})
 		}
 	}})
 	_, err := w.Do(w.alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
-	want(t, "cancel", err, kms.CodeInvalidState)
+	want(t, "cancel", err, code)
 	if live(w, fsm.KindGrant) != 0 {
 		t.Error("the destruction did not begin")
 	}

@@ -294,8 +294,6 @@ func TestDestruction(t *testing.T) {
 		t.Fatalf("before its day the key is %s", got)
 	}
 	p.Advance(2 * time.Minute)
-	_, err := p.Do(p.alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
-	want(t, "cancel on the day", err, kms.CodeInvalidState)
 	p.Break(servicetest.Faults{Due: func(int64) bool { return false }})
 	p.runDue(t)
 	if keyOn(t, p.Node, key) == nil {
@@ -377,8 +375,6 @@ func TestDestructionInParts(t *testing.T) {
 	if all, _ := audited("DeleteKey", key, p.Node); all != 0 {
 		t.Errorf("%d audit records of a destruction that is not done", all)
 	}
-	_, err := p.Do(p.alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
-	want(t, "cancel half of it", err, kms.CodeInvalidState)
 	p.runDue(t, p.second)
 	p.gone(t, key, ciphertext)
 	if after := liveRecords(p.State()); !reflect.DeepEqual(after, before) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
 )
 
@@ -60,11 +61,10 @@ func TestDeletionsOfARestoredState(t *testing.T) {
 	_, err = w.Do(w.alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: kept})
 	want(t, "cancelling after the day, in a restored state", err, "")
 
-	id := fsm.Ref{Kind: fsm.KindRestore, ID: fsm.ReleasedID}
-	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "restore.released", Based: w.Now(),
-		Writes: []fsm.Write{{Kind: id.Kind, ID: id.ID, Revision: w.State().NextRevision(id.Kind, id.ID), Body: []byte{0}}}})
-	_, err = w.Do(w.alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: doomed})
-	want(t, "cancelling after the state was released", err, kms.CodeInvalidState)
+	_, err = w.Do(w.Root, kms.OpReleaseRestored, &kms.Empty{})
+	want(t, "a release that has not agreed", err, kms.CodeConflict)
+	_, err = w.Do(w.Root, kms.OpRelease, &ceremony.ReleaseRequest{Destroy: true})
+	want(t, "the release", err, "")
 	want(t, "scheduled work", w.RunDue(t.Context()), "")
 	_, err = w.Do(w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: doomed})
 	want(t, "the key that nobody kept", err, kms.CodeNotFound)
