@@ -236,7 +236,7 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpRestoreSnapshot: {request: func(*topic) any {
 		return &ceremony.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}}
 	}},
-	kms.OpRelease:         {request: func(*topic) any { return &ceremony.ReleaseRequest{} }},
+	kms.OpRelease:         {request: func(*topic) any { return &ceremony.ReleaseRequest{Destroy: true} }},
 	kms.OpReleaseRestored: {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpSeal:            {request: func(*topic) any { return &kms.SealRequest{} }},
 }
