@@ -70,6 +70,9 @@ func (m *Manifest) Time() time.Time {
 	return time.UnixMilli(m.LogTime).UTC()
 }
 
+// SharePrefix returns the text that the key shares begin with which open the backup.
+func (m *Manifest) SharePrefix() string { return seal.SharePrefix(m.ClusterID, m.SetID) }
+
 // Sign returns the MAC of an encoded manifest whose backup has that seal configuration; see seal.Barrier.BackupMAC.
 type Sign func(c seal.Config, manifest []byte) ([32]byte, error)
 

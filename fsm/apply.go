@@ -104,6 +104,9 @@ func (s *state) refuse(t *Txn) (Status, string) {
 			return Stale, fmt.Sprintf("%v: written revision %d, floor %d", Ref{w.Kind, w.ID}, w.Revision, floor)
 		}
 	}
+	if s.fences(t) {
+		return Conflict, "a restore is about to replace the state"
+	}
 	if why := s.refuseTerms(t); why != "" {
 		return Conflict, why
 	}

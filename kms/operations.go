@@ -257,12 +257,15 @@ var (
 		Name: "AddAutoUnseal", Action: "lockstep:AddAutoUnseal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpRemoveAutoUnseal = op[ceremony.RemoveAutoUnsealRequest, ceremony.AutoUnsealAnswer](Operation{
 		Name: "RemoveAutoUnseal", Action: "lockstep:RemoveAutoUnseal", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
-	OpSaveSnapshot = op[Empty, ceremony.SnapshotAnswer](Operation{
+	OpSaveSnapshot = op[ceremony.SaveSnapshotRequest, ceremony.SnapshotAnswer](Operation{
 		Name: "SaveSnapshot", Action: "lockstep:SaveSnapshot", Source: sourceLockstep, Resource: ResourceCluster})
 	OpStageSnapshot = op[ceremony.StageSnapshotRequest, Empty](Operation{
 		Name: "StageSnapshot", Action: "lockstep:StageSnapshot", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpRestoreSnapshot = op[ceremony.RestoreSnapshotRequest, ceremony.RestoreSnapshotAnswer](Operation{
 		Name: "RestoreSnapshot", Action: "lockstep:RestoreSnapshot", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true, Revokes: true})
+	OpMergeSnapshot = op[ceremony.MergeSnapshotRequest, ceremony.MergeSnapshotAnswer](Operation{
+		Name: "MergeSnapshot", Action: "lockstep:MergeSnapshot", Source: sourceLockstep, Resource: ResourceCluster,
+		Mutates: true})
 	OpReleaseRestored = op[Empty, Empty](Operation{
 		Name: "ReleaseRestored", Action: "lockstep:ReleaseRestored", Source: sourceLockstep, Resource: ResourceCluster, Mutates: true})
 	OpResetKeyPolicy = op[ResetKeyPolicyRequest, ResetKeyPolicyAnswer](Operation{
@@ -298,6 +301,7 @@ var keyOperations = []*Operation{
 	OpGetLevel, OpTakeLevel, OpHoldLevel, OpRekey, OpRekeyStatus, OpRekeyProve, OpRekeyFinish, OpRekeyCancel, OpDestructionStatus, OpGetClusterStatus,
 	OpResetKeyPolicy, OpListLockedKeys,
 	OpGetAutoUnseal, OpAddAutoUnseal, OpRemoveAutoUnseal, OpSaveSnapshot, OpStageSnapshot, OpRestoreSnapshot, OpReleaseRestored, OpSeal,
+	OpMergeSnapshot,
 	OpRelease,
 }
 

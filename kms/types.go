@@ -114,6 +114,9 @@ type Key struct {
 
 	MinDecryption int `cbor:"24,keyasint,omitempty"` // older versions are disabled, at every door
 	MinEncryption int `cbor:"25,keyasint,omitempty"` // older versions cannot be chosen to encrypt
+
+	// Merged is material from another history of the cluster, which only decrypts. Its versions may be those of others.
+	Merged []Material `cbor:"30,keyasint,omitempty"`
 }
 
 // Manager says who manages the key.
@@ -151,6 +154,9 @@ func (k *Key) NextVersion() uint32 {
 	if k.Announced != nil {
 		next = max(next, k.Announced.Version+1)
 	}
+	for _, m := range k.Merged {
+		next = max(next, m.Version+1)
+	}
 	return next
 }
 
@@ -185,6 +191,9 @@ func (k *Key) DueEvent() (due int64, event string) {
 	}
 	if k.Announced != nil && !k.Announced.Missing {
 		sooner(k.Announced.Expires, EventDeleteExpiredKeyMaterial)
+	}
+	for _, m := range k.Merged {
+		sooner(m.Expires, EventDeleteExpiredKeyMaterial)
 	}
 	return due, event
 }

@@ -22,6 +22,8 @@ var Table = []*Feature{
 	ShortKeys,
 	ShortBatches,
 	SeenTime,
+	RestoreFence,
+	MergedMaterial,
 }
 
 // Level 2.
@@ -80,3 +82,10 @@ var (
 // SeenTime is the record of the time that the cluster has seen pass, and that log time can be set back.
 var SeenTime = &Feature{Name: "Waiting periods that outlast wrong clocks", Level: fsm.ClockLevel,
 	Schemas: []string{"fsm.Clock"}}
+
+// RestoreFence is the record that stops new key material while the state before a restore is being saved.
+var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Schemas: []string{"fsm.FenceID"}}
+
+// MergedMaterial is what a key keeps of another history that has rotated it differently.
+var MergedMaterial = &Feature{Name: "Key versions merged from another history", Level: 3,
+	Fields: []string{"kms.Key.Merged"}}

@@ -52,6 +52,14 @@ func (s *share) text() secret.Bytes {
 	return encodeBech32m(shareHRP, values)
 }
 
+// SharePrefix returns the text that all shares of a set begin with, by which holders tell their sets apart. It is not
+// secret: it spells the version, the cluster's fingerprint and the set id, short of the last bit.
+func SharePrefix(clusterID [16]byte, setID [8]byte) string {
+	const public = 1 + 8 + 8
+	s := share{fingerprint: fingerprint(clusterID), set: setID}
+	return string(s.text()[:len(shareHRP)+1+public*8/5])
+}
+
 // mac is what the Config keeps of a share: one-way, since y is uniformly random.
 func (s *share) mac(salt []byte) [32]byte {
 	raw := s.append(make([]byte, 0, shareSize))

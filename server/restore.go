@@ -2,9 +2,12 @@ package server
 
 import (
 	"context"
+	"path/filepath"
+	"time"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/beat"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/cluster"
@@ -22,6 +25,29 @@ func (n *node) replaced() {
 	n.anchors.Forget()
 	n.log.Warn("the cluster was restored from a backup: the node is sealed, and opens with the backup's key shares")
 	n.tell(eventSealed, audit.Pair{Key: "reason", Value: "a restore"})
+}
+
+// keepPreviousStates gives the states that are saved before restores their place, and removes each at its end.
+func (s *Server) keepPreviousStates() {
+	n := s.node
+	n.PreviousDir = filepath.Join(n.dir.Path(), "before-restore")
+	if err := n.SweepPrevious(context.Background()); err != nil {
+		n.log.Warn("an unfinished backup from before a restore could not be removed", "error", err)
+	}
+	s.background("states from before restores", func(ctx context.Context) {
+		for beat.Wait(ctx, 10*time.Minute) {
+			if may, _ := n.mayBackUp(); !may { // A node that is cut off cannot know whether deletions are held.
+				continue
+			}
+			removed, err := n.RemovePrevious()
+			for _, file := range removed {
+				n.tell("PreviousStateRemoved", audit.Pair{Key: "file", Value: file})
+			}
+			if err != nil {
+				n.log.Warn("a state from before a restore could not be removed", "error", err)
+			}
+		}
+	})
 }
 
 // StageFirst implements sys.Node.

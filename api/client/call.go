@@ -45,7 +45,7 @@ func targetOf(rt wire.Route, request any) target {
 	switch r := request.(type) {
 	case *InitRequest, *wire.CancelUnsealRequest:
 		return target{pinned: true, again: never}
-	case *ceremony.RestoreSnapshotRequest:
+	case *ceremony.RestoreSnapshotRequest, *ceremony.MergeSnapshotRequest:
 		return target{again: never}
 	case *UnsealRequest:
 		return target{pinned: !r.Cluster, again: never}

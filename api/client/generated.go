@@ -449,6 +449,11 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r *ceremony.RestoreSnapsho
 	return do[ceremony.RestoreSnapshotAnswer](ctx, c, c.routes["RestoreSnapshot"][0], r, opts)
 }
 
+// MergeSnapshot adds the keys and secrets of a staged backup that the cluster lacks.
+func (c *Client) MergeSnapshot(ctx context.Context, r *ceremony.MergeSnapshotRequest, opts ...Option) (*ceremony.MergeSnapshotAnswer, error) {
+	return do[ceremony.MergeSnapshotAnswer](ctx, c, c.routes["MergeSnapshot"][0], r, opts)
+}
+
 // ReleaseRestored is Release without agreeing: it fails if keys would go at once.
 func (c *Client) ReleaseRestored(ctx context.Context, opts ...Option) error {
 	return c.call(ctx, c.routes["ReleaseRestored"][0], nil, new(kms.Empty), opts)

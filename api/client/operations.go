@@ -5,9 +5,11 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
 //go:generate go run ./generate
@@ -37,8 +39,22 @@ func (c *Client) Members(ctx context.Context, opts ...Option) (*kms.MembersAnswe
 
 // SaveSnapshot writes a backup of the cluster to w, however long that takes.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, opts ...Option) error {
+	return c.saveSnapshot(ctx, nil, w, opts)
+}
+
+// SavePreviousState writes to w the backup that a node saved before a restore. file is the path or name that the restore
+// answered. The node that has it must be among the client's addresses.
+func (c *Client) SavePreviousState(ctx context.Context, file string, w io.Writer, opts ...Option) error {
+	name := file[strings.LastIndexAny(file, `/\`)+1:] // The node's system may be another than the client's.
+	if name == "" {
+		return kms.Errorf(kms.CodeValidation, "The name of the saved state is missing.")
+	}
+	return c.saveSnapshot(ctx, &ceremony.SaveSnapshotRequest{PreviousState: name}, w, opts)
+}
+
+func (c *Client) saveSnapshot(ctx context.Context, request any, w io.Writer, opts []Option) error {
 	o := collect(opts)
-	send, err := c.prepare(c.routes[kms.OpSaveSnapshot.Name][0], nil, o)
+	send, err := c.prepare(c.routes[kms.OpSaveSnapshot.Name][0], request, o)
 	if err != nil {
 		return err
 	}

@@ -168,6 +168,8 @@ func clusterRoutes() []Route {
 		stream(of(kms.OpSaveSnapshot, "GET", "/v1/sys/snapshot", "Answers a backup of the cluster, as the file that it is.")),
 		of(kms.OpStageSnapshot, "POST", "/v1/sys/snapshot/stage", "Brings a part of a backup to the cluster, to be restored."),
 		of(kms.OpRestoreSnapshot, "POST", "/v1/sys/snapshot/restore", "Puts a staged backup in the place of the cluster's state, and seals all nodes."),
+		of(kms.OpMergeSnapshot, "POST", "/v1/sys/snapshot/merge",
+			"Adds the keys and secrets of a staged backup that the cluster lacks."),
 		of(kms.OpReleaseRestored, "POST", "/v1/sys/snapshot/release", "Is Release without agreeing: it fails if keys would go at once."),
 		of(kms.OpRelease, "POST", "/v1/sys/release",
 			"Lets deletions go on that are held after a restore, a recovery, an outage or a jump of the clocks."),

@@ -71,6 +71,7 @@ var named = map[*kms.Operation][]string{
 	kms.OpStageSnapshot:       {"POST /v1/sys/snapshot/stage"},
 	kms.OpRestoreSnapshot:     {"POST /v1/sys/snapshot/restore"},
 	kms.OpRelease:             {"POST /v1/sys/release"},
+	kms.OpMergeSnapshot:       {"POST /v1/sys/snapshot/merge"},
 	kms.OpReleaseRestored:     {"POST /v1/sys/snapshot/release"},
 	kms.OpSeal:                {"POST /v1/sys/seal"},
 

@@ -82,6 +82,12 @@ func deletedKeys(w io.Writer, s *ceremony.DestructionStatusAnswer) {
 			cli.Row(w, n.Node, n.Log, n.Snapshots, n.Backups)
 		}
 	}
+	for _, n := range s.Nodes {
+		for _, p := range n.PreviousStates {
+			fmt.Fprintf(w, "\n%s keeps the state from before a restore until %s:\n  %s\n",
+				n.Node, p.Until.Format(time.DateOnly), cli.Cell(p.File))
+		}
+	}
 }
 
 func leftOn(k ceremony.DeletedKey, unknown int) string {
@@ -139,6 +145,10 @@ func deletedKey(w io.Writer, k *ceremony.DeletedKey, nodes []ceremony.NodeCopies
 				ends = append(ends, end)
 			}
 		}
+		for _, p := range n.PreviousStates {
+			cli.Row(w, n.Node, "saved state", p.SavedAt, "may be there until "+p.Until.Format(time.DateOnly))
+			ends = append(ends, string(ceremony.CopyPreviousState))
+		}
 	}
 	if k.InUse {
 		ends = append(ends, "use")
@@ -163,6 +173,8 @@ other; unseal each before you stop the next.`},
 	{"retain", `Backups go after backup.retain, once there is a newer one.`},
 	{string(ceremony.CopyBackups), `Nothing removes these backups. Verify one from after the deletion, then remove
 those from before: 'lockstep operator snapshot verify FILE'.`},
+	{string(ceremony.CopyPreviousState), `A state that was saved before a restore goes after 30 days. It may be the
+last copy of other keys: 'lockstep operator snapshot merge FILE --dry-run'.`},
 	{string(ceremony.KeyringPresent), `A rekey replaces the keys of the keyring, and a week later no share opens what
 was sealed under them but with a copy from before: 'lockstep operator rekey'.`},
 	{string(ceremony.KeyringGone), `Logs, snapshots and backups from before the keys were lost still have them.`},

@@ -44,6 +44,8 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c place.Content,
 	switch {
 	case at == "-", err == nil && namesStream(at, a.In) && (!info.Mode().IsRegular() || strings.HasPrefix(at, "/dev/")):
 		c, err = a.readStandardInput()
+	case err != nil && isPreviousState(at):
+		c, err = a.fetchPrevious(ctx, at)
 	case err != nil:
 	case info.IsDir():
 		return a.openNewest(ctx, at)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -26,18 +25,23 @@ func (a commands) snapshotRestore() *cobra.Command {
 	var r ceremony.RestoreSnapshotRequest
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Replace the cluster's state with a backup", Args: cli.Exactly("FILE"),
-		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run 'init' first). It reads a
-threshold of the key shares that were valid at the time of the backup, from hidden prompts or standard input.
-It verifies everything, then replaces the state on all nodes at once. Afterwards, unseal the nodes with the
-same shares.
+		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
+		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run
+'init' first). It reads a threshold of the key shares that were valid at the
+time of the backup, from hidden prompts or standard input. It verifies
+everything, then replaces the state on all nodes at once. Afterwards, unseal the
+nodes with the same shares.
 
-What was changed since the backup is undone. If that brings back keys or rights that were taken away, the command lists them and asks.
-Rotations and deletions whose date has passed wait until 'lockstep operator snapshot release'.
+Every change since the backup is undone. The command lists what would be lost
+and what would come back, and asks. It saves the present state first, and says
+where. To get a key back without undoing anything, use 'merge' instead.
 
-To restore a fresh cluster from another machine, pass its init_token (LOCKSTEP_INIT_TOKEN or --init-token).`,
-		Example: `  lockstep operator snapshot restore lockstep-2026-12-01.backup
-  lockstep operator snapshot restore lockstep-2026-12-01.backup --drill < shares.txt`,
+Rotations and deletions wait until 'lockstep operator snapshot release'.
+
+To restore a fresh cluster from another machine, pass its init_token
+(LOCKSTEP_INIT_TOKEN or --init-token).`,
+		Example: `  lockstep operator snapshot restore lockstep.backup --drill < shares.txt
+  lockstep operator snapshot restore lockstep.backup`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.InitToken = cmp.Or(r.InitToken, kms.SensitiveString(a.Env("LOCKSTEP_INIT_TOKEN")))
 			c, err := a.Connect()
@@ -49,10 +53,8 @@ To restore a fresh cluster from another machine, pass its init_token (LOCKSTEP_I
 				return err
 			}
 			defer closeFile()
-			if _, ok := a.terminal(); ok {
-				fmt.Fprintf(a.Err, "%s has the state of %s with %s. It opens with %d of %d key shares.\n", s.File, s.At.Format(time.RFC3339), numbered(int(s.Keys), "key"), s.Threshold, s.Shares)
-			}
-			if r.KeyShares, err = a.keyShares(nil, s.Threshold); err != nil {
+			a.announceBackup(s)
+			if r.KeyShares, err = a.keyShares(args[1:], s.Threshold); err != nil {
 				return err
 			}
 			r.Proof, r.Revive = f.Proof, yes
@@ -65,7 +67,7 @@ To restore a fresh cluster from another machine, pass its init_token (LOCKSTEP_I
 	}
 	f := cmd.Flags()
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
-	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, even if revoked permissions would come back")
+	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, whatever is lost or comes back")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
 	return cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot")
 }
@@ -76,88 +78,108 @@ func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 		state = "restored, and every node is sealed"
 	}
 	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "KEYS", fmt.Sprint(answer.Keys), "RESULT", state)
-	for _, one := range answer.Revived {
-		cli.Row(w, "COMES BACK", cli.Cell(one.What+" "+one.Name+" "+one.How))
-	}
-	if answer.Others > 0 {
-		cli.Row(w, "COMES BACK", numbered(answer.Others, "other"))
-	}
 	if answer.Unreadable > 0 {
 		cli.Row(w, "DAMAGED", numbered(answer.Unreadable, "record")+" that cannot be opened: what is in them is not available")
 	}
-	if answer.Restored {
-		cli.Row(w, "NEXT", "lockstep operator unseal --cluster, with the same shares")
-		cli.Row(w, "THEN", "lockstep operator snapshot release, for rotations and deletions that are due")
+	restoreDifferences(w, answer)
+	if !answer.Restored {
+		return
 	}
+	if answer.PreviousState != "" {
+		fmt.Fprintf(w, "\nThe state before the restore is saved on %s until %s. It opens with\n"+
+			"the key shares that were valid until now. To get its keys and secrets back:\n"+
+			"  lockstep operator snapshot merge %s\n",
+			answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly), shellWord(answer.PreviousState))
+	}
+	fmt.Fprint(w, "\nNext, unseal with the backup's shares, then resume rotations and deletions:\n"+
+		"  lockstep operator unseal --cluster\n  lockstep operator snapshot release\n")
 }
 
-// restore stages a backup and has the cluster put it into place, once people at a terminal have agreed.
-func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
-	if err := a.stage(ctx, c, f, r); err != nil {
+// shellWord quotes a path if a shell would otherwise split or expand it.
+func shellWord(path string) string {
+	if !strings.ContainsAny(path, " \t'\"$&;|<>()*?[]#~`!{}") {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
+func restoreDifferences(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
+	lost, back := "WOULD BE LOST", "WOULD COME BACK"
+	if answer.Restored {
+		lost, back = "LOST", "CAME BACK"
+	}
+	listDifferences(w, back, revivals(answer), answer.Others)
+	listDifferences(w, lost, answer.Lost, answer.OthersLost)
+}
+
+func revivals(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference) {
+	for _, one := range answer.Revived {
+		all = append(all, ceremony.Difference(one))
+	}
+	return all
+}
+
+// restore stages a backup and has the cluster put it into place, once a person has agreed.
+func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.RestoreSnapshotRequest) (
+	answer *ceremony.RestoreSnapshotAnswer, err error) {
+	if r.Stage, r.Parts, err = a.stage(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
 	}
 	for {
 		done := a.whenSlow("The cluster is verifying every record of the backup.")
-		answer, err := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
+		answer, err = c.RestoreSnapshot(ctx, r, client.WaitAll(0))
 		done()
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
-		back := make([]string, len(answer.Revived))
-		for i, one := range answer.Revived {
-			back[i] = fmt.Sprintf("%s %s %s", one.What, cli.Cell(one.Name), one.How)
+		question := "This replaces the state of the running cluster. Type yes to restore: "
+		if r.Agreed != "" {
+			question = "The list has changed meanwhile; on a busy cluster use --yes.\n" + question
 		}
-		if answer.Others > 0 {
-			back = append(back, numbered(answer.Others, "other"))
-		}
-		agreed, err := a.agreeTo(back)
-		if err == nil && agreed {
-			r.Agreed = answer.List // and to nothing that is taken away while somebody reads it
+		agreed, err := a.agreeTo(func(w io.Writer) { restoreDifferences(w, answer) }, question)
+		if agreed {
+			r.Agreed = answer.List // The agreement does not cover what changes while somebody reads the list.
 			continue
 		}
-		r.Drill = true // which forgets what was staged
+		r.Drill = true // A drill forgets what was staged.
 		_, dropped := c.RestoreSnapshot(ctx, r, client.WaitAll(0))
-		if err == nil {
-			err = fmt.Errorf("nothing was changed: what was taken away since the backup would come back (%s); --yes agrees to that", strings.Join(back, ", "))
-		}
-		return nil, errors.Join(err, dropped)
+		return nil, errors.Join(cmp.Or(err, notAgreed(answer)), dropped)
 	}
 }
 
-// agreeTo asks at a terminal whether what was taken away may come back; elsewhere nobody agrees.
-func (a commands) agreeTo(back []string) (bool, error) {
-	f, ok := a.terminal()
-	if !ok {
-		return false, nil
+// notAgreed is the error of a restore that nobody agreed to.
+func notAgreed(answer *ceremony.RestoreSnapshotAnswer) error {
+	var why []string
+	if len(answer.Lost) > 0 {
+		why = append(why, "what was made since the backup would be lost ("+summary(answer.Lost, answer.OthersLost)+")")
 	}
-	fmt.Fprintf(a.Err, "%s\nThis was taken away since the backup was made, and a restore brings it back. Type yes to restore: ", strings.Join(back, "\n"))
-	typed, err := bufio.NewReader(f).ReadString('\n')
-	if err != nil && typed == "" {
-		return false, err
+	if len(answer.Revived) > 0 {
+		why = append(why, "what was taken away since would come back ("+summary(revivals(answer), answer.Others)+")")
 	}
-	return strings.TrimSpace(typed) == "yes", nil
+	return fmt.Errorf("nothing was changed: %s; --drill lists it, --yes agrees to it", strings.Join(why, ", and "))
 }
 
-// stage brings the state of a backup to the cluster, a few parts at a time, and notes in r how many there are.
-func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.RestoreSnapshotRequest) error {
+// stage brings the state of a backup to the cluster, a few parts at a time, and returns its name there.
+func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, initToken kms.SensitiveString) (
+	name string, parts int, err error) {
 	var stage [16]byte
 	if _, err := rand.Read(stage[:]); err != nil {
-		return err
+		return "", 0, err
 	}
-	r.Stage = hex.EncodeToString(stage[:])
+	name = hex.EncodeToString(stage[:])
 	sending, ctx := errgroup.WithContext(ctx)
 	sending.SetLimit(4)
 	state := f.Snapshot()
-	for sent, told := 0, time.Now(); ctx.Err() == nil; r.Parts++ {
+	for sent, told := 0, time.Now(); ctx.Err() == nil; parts++ {
 		data := make([]byte, ceremony.StagedBytes)
 		n, err := io.ReadFull(state, data)
 		if err == io.EOF {
 			break
 		}
 		if err != nil && err != io.ErrUnexpectedEOF {
-			return errors.Join(err, sending.Wait())
+			return "", 0, errors.Join(err, sending.Wait())
 		}
-		part := &ceremony.StageSnapshotRequest{Stage: r.Stage, Part: r.Parts, Data: data[:n], InitToken: r.InitToken}
+		part := &ceremony.StageSnapshotRequest{Stage: name, Part: parts, Data: data[:n], InitToken: initToken}
 		sending.Go(func() error { return c.StageSnapshot(ctx, part) })
 		sent += n
 		if _, ok := a.terminal(); ok && time.Since(told) > 2*time.Second {
@@ -165,5 +187,5 @@ func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, r
 			told = time.Now()
 		}
 	}
-	return sending.Wait()
+	return name, parts, sending.Wait()
 }

@@ -23,7 +23,8 @@ them, so keep both, in separate places.
 A FILE may be a pipe, - for standard input or output, or s3://BUCKET/PREFIX/FILE, with the endpoint and
 credentials in the standard AWS variables. Given a directory or s3://BUCKET/PREFIX, the commands that read use
 the newest scheduled backup in it. If several clusters or histories compete there, they name the newest of each.`,
-		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotRelease())
+		a.snapshotSave(), a.snapshotInspect(), a.snapshotVerify(), a.snapshotRestore(), a.snapshotMerge(),
+		a.snapshotRelease())
 }
 
 // snapshotAnswer is what the commands show of a file.
@@ -43,12 +44,15 @@ type snapshotAnswer struct {
 	MadeBy    string    `json:"made_by"` // the node
 	Version   string    `json:"version"` // that the node ran
 	Verified  bool      `json:"verified"`
+
+	SetID       string `json:"set_id"`       // of the key shares that open it; a rekey shows it as rekey_id
+	SharePrefix string `json:"share_prefix"` // that each of those shares begins with
 }
 
 func (s *snapshotAnswer) rows(w io.Writer) {
 	cli.Pairs(w, "FILE", s.File, "CLUSTER", s.ClusterID, "STATE OF", fmt.Sprintf("%s, index %d.%d", s.At.Format(time.RFC3339), s.Epoch, s.Index),
 		"KEYS", fmt.Sprint(s.Keys), "BYTES", fmt.Sprint(s.Bytes), "MADE BY", s.MadeBy+", "+s.Version,
-		"OPENS WITH", fmt.Sprintf("%d of %d key shares", s.Threshold, s.Shares))
+		"OPENS WITH", fmt.Sprintf("%d of %d key shares", s.Threshold, s.Shares), "THEY BEGIN", s.SharePrefix)
 	if s.Verified {
 		cli.Row(w, "VERIFIED", "whole, down to every record")
 	}
@@ -66,7 +70,7 @@ func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*backup.
 	m := b.Manifest
 	return b, &snapshotAnswer{File: file, ClusterID: hex.EncodeToString(m.ClusterID[:]), Epoch: m.Epoch, Index: m.Index, At: m.Time(), Keys: m.Keys, Records: m.Records,
 		Bytes: size, Digest: hex.EncodeToString(m.Digest[:]), Level: m.Level, Threshold: int(m.Threshold), Shares: int(m.Shares), MadeBy: m.Node, Version: m.Version,
-		Verified: verify}, nil
+		Verified: verify, SetID: hex.EncodeToString(m.SetID[:]), SharePrefix: m.SharePrefix()}, nil
 }
 
 func (a commands) snapshotSave() *cobra.Command {

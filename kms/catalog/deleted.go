@@ -35,11 +35,7 @@ func (v *View) DeletedKeys(ref kms.KeyRef, most int) (found []DeletedKey, others
 			continue
 		}
 		d := DeletedKey{Scope: k.Scope, ID: k.ID, At: record.Stamp, Term: record.Term}
-		materials := k.Materials
-		if k.Announced != nil {
-			materials = append(materials, *k.Announced)
-		}
-		for _, m := range materials {
+		for _, m := range k.AllMaterials() {
 			ref := v.IDs().Material(m.ID)
 			if record, there := v.state.GetAny(ref.Kind, ref.ID); there {
 				d.InUse = d.InUse || !record.Deleted

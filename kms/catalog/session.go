@@ -135,6 +135,7 @@ func (s *session) wipe() {
 // handle is the opened material of one key version, or what kept it from opening.
 type handle struct {
 	version  uint32
+	merged   string // the id of merged material; "" for the key's own
 	record   fsm.ID // the material's
 	revision uint64 // of the record
 	material *material.Key
@@ -155,9 +156,9 @@ func (one *handle) wipe() {
 }
 
 // find returns the handle of a version; of one that did not open, the newest.
-func (h *handles) find(version uint32) *handle {
+func (h *handles) find(version uint32, merged string) *handle {
 	for one := h.first.Load(); one != nil; one = one.next {
-		if one.version == version {
+		if one.version == version && one.merged == merged {
 			return one
 		}
 	}
@@ -168,18 +169,18 @@ func (h *handles) find(version uint32) *handle {
 // its first use and stays open until its record is changed or deleted, or the node is sealed. Errors: CodeUnavailable when the record
 // does not open or is gone by now, CodeUnsupported in FIPS mode for a spec that it does not cover, CodeSealed.
 func (v *View) Material(k *Key, version uint32) (*material.Key, error) {
-	if one := k.handles.find(version); one != nil && one.err == nil {
+	if one := k.handles.find(version, ""); one != nil && one.err == nil {
 		return one.material, nil
 	}
-	return v.session.openMaterial(v.state, k, version)
-}
-
-func (s *session) openMaterial(state *fsm.View, k *Key, version uint32) (*material.Key, error) {
 	m, ok := k.MaterialVersion(version)
 	if !ok {
 		return nil, ErrNotFound
 	}
-	ref := IDs{}.Material(m.ID)
+	return v.session.openMaterial(v.state, k, m, "")
+}
+
+func (s *session) openMaterial(state *fsm.View, k *Key, m kms.Material, merged string) (*material.Key, error) {
+	ref, version := IDs{}.Material(m.ID), m.Version
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	record, ok := s.latest.Get(ref.Kind, ref.ID)
@@ -188,11 +189,12 @@ func (s *session) openMaterial(state *fsm.View, k *Key, version uint32) (*materi
 		e.Reason, e.RetryAfter = "changing", time.Second
 		return nil, e // the view will follow
 	}
-	one := k.handles.find(version)
+	one := k.handles.find(version, merged)
 	if one != nil && (one.err == nil || one.revision == record.Revision) {
 		return one.material, one.err
 	}
-	one = &handle{version: version, record: ref.ID, revision: record.Revision, next: k.handles.first.Load(), err: ErrNotFound}
+	one = &handle{version: version, merged: merged, record: ref.ID, revision: record.Revision,
+		next: k.handles.first.Load(), err: ErrNotFound}
 	if ok {
 		one.material, one.err = s.readMaterial(ref, record, k, version)
 	}

@@ -40,6 +40,16 @@ type (
 		Log       *time.Time `json:"log,omitempty"`
 		Snapshots *time.Time `json:"snapshots,omitempty"`
 		Backups   *time.Time `json:"backups,omitempty"` // scheduled backups, in the place that this node uses
+
+		// The states that this node saved before restores, the oldest first.
+		PreviousStates []PreviousState `json:"previous_states,omitempty"`
+	}
+
+	// PreviousState is a backup that a node saved before a restore replaced the cluster's state.
+	PreviousState struct {
+		File    string    `json:"file"`     // its path on that node
+		SavedAt time.Time `json:"saved_at"` // when the restore took place
+		Until   time.Time `json:"until"`    // when the node removes it, unless deletions are held then
 	}
 )
 
@@ -61,6 +71,8 @@ const (
 	CopyLog       CopyKind = "log"
 	CopySnapshots CopyKind = "snapshots"
 	CopyBackups   CopyKind = "backups"
+
+	CopyPreviousState CopyKind = "previous_state" // saved before a restore
 )
 
 // Copies dates the oldest copies of records that a node keeps, in ms of log time, or 0 if it has none. Nodes exchange this message.
@@ -72,4 +84,6 @@ type Copies struct {
 	Backups   int64  `cbor:"4,keyasint,omitempty"` // that the schedule removes
 	Keep      int64  `cbor:"5,keyasint,omitempty"` // how long it keeps them, ms
 	Kept      int64  `cbor:"6,keyasint,omitempty"` // backups that it does not remove
+
+	Previous []PreviousState `cbor:"7,keyasint,omitempty"` // the oldest first
 }

@@ -11,6 +11,12 @@ import (
 const StagedBytes = 5 * 128_000
 
 type (
+	// SaveSnapshotRequest asks for a backup.
+	SaveSnapshotRequest struct {
+		// The file name of a state that a restore has saved, to get that backup in place of a new one.
+		PreviousState string `json:"-" query:"previous_state" is:"noted,PreviousState"`
+	}
+
 	// SnapshotAnswer is a backup, as a stream: it can be larger than memory.
 	SnapshotAnswer struct {
 		Content func(io.Writer) error `json:"-"`
@@ -31,13 +37,14 @@ type (
 		Parts     int                      `json:"parts" is:"noted"`                        // how many were staged
 		Proof     []byte                   `json:"proof" is:"required"`                     // the backup's manifest and its MAC
 		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`      // a threshold of the backup's own
-		Revive    bool                     `json:"revive,omitempty" is:"noted"`             // restore even if it brings back rights that were taken away since
-		Agreed    string                   `json:"agreed,omitempty" is:"noted,RevivedList"` // restore if it brings back only what an earlier answer has listed: the List of that answer
+		Revive    bool                     `json:"revive,omitempty" is:"noted"`             // restore, whatever is lost or comes back
+		Agreed    string                   `json:"agreed,omitempty" is:"noted,RevivedList"` // restore if it does only what an earlier answer listed: its list
 		Drill     bool                     `json:"drill,omitempty" is:"noted"`              // do everything but the restore, and forget what was staged
 		InitToken redact.SensitiveString   `json:"init_token,omitempty"`                    // of the node's configuration, while the cluster has no keys
 	}
 
-	// RestoreSnapshotAnswer says what was restored, or would be. If it would bring back rights, nothing is restored until the request agrees (Agreed, Revive).
+	// RestoreSnapshotAnswer says what was restored, or would be. If something would be lost or come back, nothing is
+	// restored until the request agrees (Agreed, Revive).
 	RestoreSnapshotAnswer struct {
 		Restored   bool      `json:"restored"`
 		ClusterID  string    `json:"cluster_id"`
@@ -47,7 +54,18 @@ type (
 		Unreadable int       `json:"unreadable,omitempty"` // records that do not open; their objects are not available
 		Revived    []Revived `json:"revived,omitempty"`    // at most 1,000
 		Others     int       `json:"others,omitempty"`     // how many more there are
-		List       string    `json:"list,omitempty"`       // stands for everything that comes back; a request agrees by naming it
+		List       string    `json:"list,omitempty"`       // stands for all that comes back or is lost; see agreed
+
+		// What the cluster has and the backup lacks; at most 1,000.
+		Lost []Difference `json:"lost,omitempty"`
+		// How many more are lost.
+		OthersLost int `json:"others_lost,omitempty"`
+		// The path of the backup in which the replaced state was saved. The shares from before the restore open it.
+		PreviousState string `json:"previous_state,omitempty"`
+		// The node that has that file.
+		PreviousStateNode string `json:"previous_state_node,omitempty"`
+		// When that node removes the file.
+		PreviousStateUntil *time.Time `json:"previous_state_until,omitempty"`
 	}
 
 	// Revived is something that was taken away since the backup was made and that a restore brings back.

@@ -234,6 +234,9 @@ var shapes = map[string]*Shape{
 		Says: "A stage is named by 32 hexadecimal digits in lower case."},
 	"HeldList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Says: "What a release may destroy is named by the list of an earlier answer: 32 hexadecimal digits."},
+	"MergedNames":   {Most: 1000, Each: "MergedName"},
+	"MergedName":    {Least: 1, Most: 2048},
+	"PreviousState": {Least: 1, Most: 255},
 	"RevivedList": {Pattern: pattern(`[0-9a-f]{32}`), Code: kms.CodeValidation,
 		Says: "What a restore may bring back is named by the list of an earlier answer: 32 hexadecimal digits in lower case."},
 	"KeyFingerprint": {Pattern: pattern(`SHA256:[0-9a-fA-F]{64}`), Code: kms.CodeValidation,
@@ -245,11 +248,12 @@ var structures = &Shape{Most: 200}
 
 // enumerations are the words that the types of package kms have. What this release refuses is among them: AWS's clients know it.
 var enumerations = map[reflect.Type]*Shape{
-	reflect.TypeFor[kms.KeySpec]():                words(kms.KeySpecs),
-	reflect.TypeFor[kms.KeyUsage]():               words(kms.KeyUsages),
-	reflect.TypeFor[kms.KeyState]():               words(kms.KeyStates),
-	reflect.TypeFor[ceremony.KeyringState]():      words([]ceremony.KeyringState{ceremony.KeyringPresent, ceremony.KeyringReplaced, ceremony.KeyringGone}),
-	reflect.TypeFor[ceremony.CopyKind]():          words([]ceremony.CopyKind{ceremony.CopyLog, ceremony.CopySnapshots, ceremony.CopyBackups}),
+	reflect.TypeFor[kms.KeySpec]():           words(kms.KeySpecs),
+	reflect.TypeFor[kms.KeyUsage]():          words(kms.KeyUsages),
+	reflect.TypeFor[kms.KeyState]():          words(kms.KeyStates),
+	reflect.TypeFor[ceremony.KeyringState](): words([]ceremony.KeyringState{ceremony.KeyringPresent, ceremony.KeyringReplaced, ceremony.KeyringGone}),
+	reflect.TypeFor[ceremony.CopyKind](): words([]ceremony.CopyKind{ceremony.CopyLog, ceremony.CopySnapshots, ceremony.CopyBackups,
+		ceremony.CopyPreviousState}),
 	reflect.TypeFor[ceremony.AutoUnseal]():        words(ceremony.AutoUnsealStates),
 	reflect.TypeFor[kms.KeyManager]():             words([]kms.KeyManager{kms.ManagerCustomer, kms.ManagerAWS}),
 	reflect.TypeFor[kms.Origin]():                 words(kms.Origins),

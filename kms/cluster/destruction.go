@@ -90,6 +90,10 @@ func left(c *ceremony.Copies, deleted, brought int64) (all []ceremony.LeftCopy) 
 	case from(c.Backups, made):
 		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups, Until: timeOf(deleted + c.Keep)})
 	}
+	// A previous state may be of another history, in which the key outlived this deletion.
+	if n := len(c.Previous); n > 0 {
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState, Until: &c.Previous[n-1].Until})
+	}
 	return all
 }
 
@@ -127,6 +131,7 @@ func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.Node
 		case i >= 0 && !copies[i].Trouble:
 			c := copies[i]
 			n.Log, n.Snapshots, n.Backups = timeOf(c.Log), timeOf(c.Snapshots), timeOf(oldest(c.Backups, c.Kept))
+			n.PreviousStates = c.Previous
 		case i >= 0:
 			n.Reason = "its log says why"
 		case m.Sealed:

@@ -135,9 +135,29 @@ func openedMaterial(r *gate.Request, k *catalog.Key, version uint32) (*material.
 		return nil, invalidCiphertext()
 	}
 	if int(version) < k.MinDecryption {
-		return nil, kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): the key's min_decryption_version is %d.", k.MinDecryption).WithCause(ErrTooOld)
+		return nil, errTooOld(k)
 	}
 	return r.View.Material(k, version)
+}
+
+// decryptVersion decrypts with the material of a version, which an invalid ciphertext may have named.
+func decryptVersion(r *gate.Request, k *catalog.Key, version uint32, open func(*material.Key) ([]byte, error)) (
+	[]byte, kms.Material, error) {
+	if int(version) < k.MinDecryption {
+		if m, has := k.DecryptingMaterial(version); has {
+			return nil, m, errTooOld(k)
+		}
+	}
+	plaintext, m, err := r.View.Decrypt(k, version, open)
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = invalidCiphertext()
+	}
+	return plaintext, m, err
+}
+
+func errTooOld(k *catalog.Key) error {
+	return kms.Errorf(kms.CodeKeyDisabled, "The ciphertext or signature version is disallowed by policy (too old): "+
+		"the key's min_decryption_version is %d.", k.MinDecryption).WithCause(ErrTooOld)
 }
 
 // invalidCiphertext returns the one error of every ciphertext that does not open.
@@ -201,13 +221,9 @@ func open(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Material, erro
 	if err != nil {
 		return nil, kms.Material{}, err
 	}
-	made, _ := k.MaterialVersion(header.KeyVersion)
-	m, err := openedMaterial(r, k, header.KeyVersion)
-	if err != nil {
-		return nil, made, err
-	}
-	plaintext, err := m.Decrypt(nil, s.ciphertext, s.context)
-	return plaintext, made, err
+	return decryptVersion(r, k, header.KeyVersion, func(m *material.Key) ([]byte, error) {
+		return m.Decrypt(nil, s.ciphertext, s.context)
+	})
 }
 
 // materialID returns the material id for a response. Only symmetric keys have one.

@@ -58,7 +58,13 @@ func openVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Mater
 		s.ciphertext = inside
 		return open(r, k, s)
 	}
-	made, _ := k.MaterialVersion(version)
+	// All moved material of a key has one form. Another history may have rotated to the same version here.
+	made, _ := k.DecryptingMaterial(version)
+	for _, m := range k.Merged {
+		if m.Version == version && m.Vault != nil {
+			made = m
+		}
+	}
 	if made.Vault == nil {
 		return nil, made, invalidCiphertext()
 	}
@@ -66,12 +72,9 @@ func openVaultText(r *gate.Request, k *catalog.Key, s source) ([]byte, kms.Mater
 	if err != nil {
 		return nil, made, err
 	}
-	m, err := openedMaterial(r, k, version)
-	if err != nil {
-		return nil, made, err
-	}
-	plaintext, err := m.DecryptVault(*made.Vault, inside, context, associated)
-	return plaintext, made, err
+	return decryptVersion(r, k, version, func(m *material.Key) ([]byte, error) {
+		return m.DecryptVault(*made.Vault, inside, context, associated)
+	})
 }
 
 // vaultContext reads what Vault was given from the encryption context. Rights may depend on any pair of that, so a pair that the ciphertext

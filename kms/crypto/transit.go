@@ -162,7 +162,8 @@ func transitSeal(r *gate.Request, k *catalog.Key, q *TransitRequest, plaintext [
 // transitOpen decrypts. A symmetric ciphertext of ours names its version itself, and that counts: other doors do not tell which
 // number belongs in the prefix. Any other may be one that Vault made before the key was moved.
 func transitOpen(r *gate.Request, k *catalog.Key, q *TransitRequest, action string) ([]byte, error) {
-	if q.Ciphertext.Version > int(k.Current().Version) {
+	_, known := k.DecryptingMaterial(uint32(q.Ciphertext.Version))
+	if q.Ciphertext.Version > int(k.Current().Version) && (!known || len(k.Merged) == 0) {
 		return nil, kms.Errorf(kms.CodeValidation, "invalid ciphertext: version is too new")
 	}
 	if k.Spec != kms.SymmetricDefault {

@@ -262,11 +262,9 @@ func xksDecrypt(r *gate.Request, q *XKSDecryptRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := openedMaterial(r, k, version)
-	if err != nil {
-		return nil, err
-	}
-	plaintext, err := m.DecryptXKS(k.Raw, q.Data, blob)
+	plaintext, _, err := decryptVersion(r, k, version, func(m *material.Key) ([]byte, error) {
+		return m.DecryptXKS(k.Raw, q.Data, blob)
+	})
 	if err != nil {
 		return nil, err
 	}

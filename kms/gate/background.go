@@ -43,7 +43,7 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		case fsm.Applied, fsm.Repeated:
 			return true, nil
 		case fsm.Conflict, fsm.Stale:
-			if err := r.Hold.Sealing(); err != nil {
+			if err := r.mayDecideAgain(&txn); err != nil {
 				return false, err
 			}
 		default:

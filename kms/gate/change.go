@@ -114,7 +114,7 @@ func (r *Request) change(ctx context.Context) (any, error) {
 			}
 			r.brief = true
 		case fsm.Conflict, fsm.Stale:
-			if err := r.Hold.Sealing(); err != nil {
+			if err := r.mayDecideAgain(&txn); err != nil {
 				return nil, err
 			}
 			met = true
@@ -124,6 +124,15 @@ func (r *Request) change(ctx context.Context) (any, error) {
 		}
 	}
 	return nil, errContended()
+}
+
+// mayDecideAgain returns why a transaction that met a conflict would only meet it again.
+func (r *Request) mayDecideAgain(txn *fsm.Txn) error {
+	if r.View.State().Fences(txn) {
+		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
+			"now. Try again in a minute.").RetryIn(time.Second)
+	}
+	return r.Hold.Sealing()
 }
 
 func errContended() error {

@@ -60,6 +60,12 @@ type Cluster interface {
 	HoldLevel(ctx context.Context, hold bool) (index uint64, err error)
 	// SaveSnapshot returns a backup of the state that this node has now.
 	SaveSnapshot() *ceremony.SnapshotAnswer
+	// OpenPrevious returns the backup of that file name which this node saved before a restore.
+	OpenPrevious(file string) (*ceremony.SnapshotAnswer, error)
+	// ReadStaged opens a staged backup with its key shares and calls read with it. Then it forgets what was staged,
+	// unless read wants to keep it.
+	ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
+		read func(*catalog.View) (keep bool, err error)) (index uint64, err error)
 	// StageSnapshot brings a part of a backup to the cluster.
 	// RestoreSnapshot puts the staged state in the place of the cluster's.
 	StageSnapshot(ctx context.Context, q *ceremony.StageSnapshotRequest) (index uint64, err error)

@@ -382,7 +382,8 @@ func deleteImported(r *gate.Request, q *kms.DeleteImportedKeyMaterialRequest) (*
 func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, id string) error {
 	at := slices.IndexFunc(k.Materials, func(m kms.Material) bool { return m.ID == id })
 	announced := k.Announced != nil && k.Announced.ID == id
-	if at < 0 && !announced {
+	merged := slices.IndexFunc(k.Merged, func(m kms.Material) bool { return m.ID == id })
+	if at < 0 && merged < 0 && !announced {
 		return kms.Errorf(kms.CodeNotFound, "%s has no key material %s.", k.ARN, id)
 	}
 	related, err := related(r, k, c)
@@ -396,6 +397,10 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	case at >= 0:
 		forget(&changed.Materials[at])
 		version = changed.Materials[at].Version
+	case merged >= 0:
+		changed.Merged = slices.Clone(k.Merged)
+		forget(&changed.Merged[merged])
+		version = changed.Merged[merged].Version
 	case forgets:
 		version, changed.Announced = k.Announced.Version, nil
 	default:
@@ -410,8 +415,7 @@ func dropMaterial(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.
 	kept := false
 	for _, other := range related {
 		if !forgets {
-			m, there := other.MaterialVersion(version)
-			kept = kept || there && m.ID == id
+			kept = kept || other.Holds(id)
 			continue
 		}
 		theirs := other.Key

@@ -121,12 +121,15 @@ func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, er
 	replica := kms.Key{
 		Schema: 1, Scope: s, ID: k.ID, State: kms.StateEnabled, Spec: k.Spec, Usage: k.Usage, Origin: k.Origin,
 		Description: q.Description, Tags: q.Tags, Created: r.LogNow(), DefaultPolicy: true, Materials: slices.Clone(k.Materials),
-		MinDecryption: k.MinDecryption, MinEncryption: k.MinEncryption,
+		MinDecryption: k.MinDecryption, MinEncryption: k.MinEncryption, Merged: slices.Clone(k.Merged),
 	}
 	if k.Origin == kms.OriginExternal {
 		replica.State = kms.StatePendingImport
 		for i := range replica.Materials {
 			forget(&replica.Materials[i])
+		}
+		for i := range replica.Merged {
+			forget(&replica.Merged[i])
 		}
 		if k.Announced != nil {
 			announced := *k.Announced

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math/rand/v2"
 	"slices"
@@ -187,18 +188,18 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	var after uint32
-	if len(p.After) == 4 {
-		after = binary.BigEndian.Uint32([]byte(p.After))
+	position := func(m kms.Material) string { // Merged material follows the key's own of the same version.
+		at := string(binary.BigEndian.AppendUint32(nil, m.Version))
+		if slices.Contains(k.Merged, m) {
+			at += m.ID
+		}
+		return at
 	}
-	all := slices.Clone(k.Materials)
-	if k.Announced != nil {
-		all = append(all, *k.Announced)
-	}
-	all = slices.DeleteFunc(all, func(m kms.Material) bool {
-		return m.Version <= after || q.IncludeKeyMaterial != allMaterial && m.Rotation == ""
+	all := slices.DeleteFunc(k.AllMaterials(), func(m kms.Material) bool {
+		return position(m) <= p.After || q.IncludeKeyMaterial != allMaterial && m.Rotation == ""
 	})
-	shown, next := paging.Cut(p, all, func(m kms.Material) string { return string(binary.BigEndian.AppendUint32(nil, m.Version)) })
+	slices.SortFunc(all, func(a, b kms.Material) int { return cmp.Compare(position(a), position(b)) })
+	shown, next := paging.Cut(p, all, position)
 	answer := &kms.ListKeyRotationsAnswer{Rotations: make([]kms.RotationEntry, len(shown)), NextMarker: next}
 	for i := range shown {
 		answer.Rotations[i], err = rotationEntry(r, k, &shown[i])
@@ -213,13 +214,13 @@ func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error)
 func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.RotationEntry, error) {
 	e := kms.RotationEntry{KeyID: k.ARN, KeyMaterialID: m.ID, RotationDate: kms.When(m.Rotated), RotationType: m.Rotation, KeyMaterialState: "NON_CURRENT"}
 	switch {
-	case k.Announced != nil && m.Version == k.Announced.Version:
+	case k.Announced != nil && m.ID == k.Announced.ID:
 		state, err := announcedState(r, k)
 		if err != nil {
 			return e, err
 		}
 		e.KeyMaterialState = state
-	case m.Version == k.Current().Version:
+	case m.ID == k.Current().ID:
 		e.KeyMaterialState = "CURRENT"
 	}
 	if k.Origin != kms.OriginExternal || madeHere(k, m.ID) {

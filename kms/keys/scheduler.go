@@ -149,10 +149,7 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 
 // expired returns imported material whose wait is over, or nil.
 func expired(k *catalog.Key, over func(wait) bool) *kms.Material {
-	all := k.Materials
-	if k.Announced != nil {
-		all = append(slices.Clone(all), *k.Announced)
-	}
+	all := k.AllMaterials()
 	for i := range all {
 		if !all[i].Missing && all[i].Expires > 0 && over(expiryWait(&all[i])) {
 			return &all[i]
@@ -183,7 +180,7 @@ func rotateDue(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 // cancellation stops the rest, and it does not matter where another leader goes on.
 func destroyStep(r *gate.Request, k *catalog.Key) step {
 	grants := len(r.View.Grants(k.Scope, k.Raw, "", 1)) > 0
-	materials := len(k.Materials) > manyMaterials && !sharesMaterial(r, k) && len(liveMaterials(r, k)) > manyMaterials
+	materials := !sharesMaterial(r, k) && len(liveMaterials(r, k)) > manyMaterials
 	switch {
 	case (grants || materials) && !k.Destroying:
 		return step{k, "key.destroying", "", beginDestruction}
@@ -209,10 +206,7 @@ func sharesMaterial(r *gate.Request, k *catalog.Key) bool {
 
 // liveMaterials returns the materials of a key that have a record.
 func liveMaterials(r *gate.Request, k *catalog.Key) []kms.Material {
-	all := slices.Clone(k.Materials)
-	if k.Announced != nil {
-		all = append(all, *k.Announced)
-	}
+	all := k.AllMaterials()
 	return slices.DeleteFunc(all, func(m kms.Material) bool { return !r.View.Has(r.View.IDs().Material(m.ID)) })
 }
 
@@ -285,11 +279,7 @@ func leaveRelated(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		}
 	}
 	for _, m := range liveMaterials(r, k) {
-		held := slices.ContainsFunc(related, func(other *catalog.Key) bool {
-			has, there := other.MaterialVersion(m.Version)
-			return there && has.ID == m.ID
-		})
-		if held {
+		if slices.ContainsFunc(related, func(other *catalog.Key) bool { return other.Holds(m.ID) }) {
 			continue
 		}
 		if err := deleteMaterial(r, c, k.Raw, m.Version, m.ID); err != nil {

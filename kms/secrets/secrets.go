@@ -64,9 +64,12 @@ func takeName(r *gate.Request, member, name string) error {
 	return nil
 }
 
-func arnOf(r *gate.Request, name string) string {
-	return "arn:" + r.Partition + ":kv:" + r.Scope.Region + ":" + r.Scope.Account + ":secret/" + name
+// ARN returns the ARN of a secret.
+func ARN(partition string, s kms.Scope, name string) string {
+	return "arn:" + partition + ":kv:" + s.Region + ":" + s.Account + ":secret/" + name
 }
+
+func arnOf(r *gate.Request, name string) string { return ARN(r.Partition, r.Scope, name) }
 
 // allow checks that the caller may do an operation with a name, whether or not there is such a secret.
 func allow(r *gate.Request, op *kms.Operation, name string) error {

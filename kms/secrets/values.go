@@ -26,8 +26,8 @@ const (
 	defaultAlias     = kms.ManagedAliasPrefix + "kv" // the key of all others
 )
 
-// contextOf is the encryption context of a value.
-func contextOf(s *kms.Secret, version int) map[string]string {
+// Context is the encryption context of a value.
+func Context(s *kms.Secret, version int) map[string]string {
 	return map[string]string{"kv:name": s.Name, "kv:version": strconv.Itoa(version)}
 }
 
@@ -133,7 +133,7 @@ func put(r *gate.Request, q *kms.PutSecretRequest) (*gate.Change, error) {
 
 // writeValue encrypts a value and writes its record. The guard keeps it from landing under a key that is to be deleted by then.
 func writeValue(r *gate.Request, c *gate.Change, s *kms.Secret, version int, k *catalog.Key, value []byte) error {
-	context := contextOf(s, version)
+	context := Context(s, version)
 	if err := useKey(r, k, kms.OpEncrypt, r.Key.Alias, context); err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	context := contextOf(s, v.Version)
+	context := Context(s, v.Version)
 	if err := useKey(r, k, kms.OpDecrypt, "", context); err != nil {
 		return nil, err
 	}
@@ -217,9 +217,8 @@ func openValue(r *gate.Request, s *kms.Secret, v *kms.SecretVersion) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	m, err := r.View.Material(k, header.KeyVersion)
-	if err != nil {
-		return nil, err
-	}
-	return m.Decrypt(nil, ciphertext, context)
+	value, _, err := r.View.Decrypt(k, header.KeyVersion, func(m *material.Key) ([]byte, error) {
+		return m.Decrypt(nil, ciphertext, context)
+	})
+	return value, err
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/paging"
 )
 
-// maxVersions is how many versions a secret keeps: one transaction can destroy them all.
-var maxVersions = check.Named("SecretVersions").Most
+// MaxVersions is how many versions a secret keeps: one transaction can destroy them all.
+var MaxVersions = check.Named("SecretVersions").Most
 
 func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
 	if len(q.Versions) == 0 && r.Op == kms.OpDestroySecretVersions {
@@ -107,11 +107,11 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next int) (destroy
 			destroyed = append(destroyed, v.Version)
 		}
 	}
-	if len(s.Versions) >= maxVersions {
+	if len(s.Versions) >= MaxVersions {
 		gone := slices.IndexFunc(s.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
 		if gone < 0 {
 			return nil, kms.Errorf(kms.CodeLimitExceeded, "The secret %s has %d versions, which is the limit. "+
-				"Use another name, or destroy versions that no data and no backup needs any more.", s.Name, maxVersions)
+				"Use another name, or destroy versions that no data and no backup needs any more.", s.Name, MaxVersions)
 		}
 		s.Versions = slices.Delete(s.Versions, gone, gone+1)
 	}

@@ -49,6 +49,7 @@ var excused = map[string]string{
 	"GenerateRandomRequest.CustomKeyStoreID":                       "refused before anything is recorded, whatever it is",
 	"*.Recipient":                                                  "refused before anything is recorded, whatever it is",
 	"StageSnapshotRequest.Data":                                    "too large: ciphertext",
+	"MergeSnapshotRequest.Proof":                                   "too large: the answer says what the backup is",
 	"RestoreSnapshotRequest.Proof":                                 "too large: the answer says what the backup is",
 	"*.KeyShares":                                                  "secrets; their number is shown",
 	"*.InitToken":                                                  "secret",

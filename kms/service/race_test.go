@@ -395,4 +395,4 @@ func TestRetryIsAuthorizedAgain(t *testing.T) {
 // acting are the changes that the cluster makes by itself: doing them again changes nothing more, so no key of a retry counts.
 var acting = []*kms.Operation{kms.OpSeal, kms.OpAllowMember, kms.OpRemoveMember, kms.OpPromoteMember, kms.OpDemoteMember, kms.OpTransferLeadership,
 	kms.OpTakeLevel, kms.OpHoldLevel,
-	kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpReleaseRestored, kms.OpRelease}
+	kms.OpMergeSnapshot, kms.OpStageSnapshot, kms.OpRestoreSnapshot, kms.OpReleaseRestored, kms.OpRelease}

@@ -229,7 +229,11 @@ var keyRights = map[*kms.Operation]right{
 	}},
 	kms.OpRemoveAutoUnseal: {request: func(*topic) any { return &ceremony.RemoveAutoUnsealRequest{Name: "file:a"} }},
 	kms.OpRekeyCancel:      {request: func(*topic) any { return &kms.Empty{} }},
-	kms.OpSaveSnapshot:     {request: func(*topic) any { return &kms.Empty{} }},
+	kms.OpSaveSnapshot:     {request: func(*topic) any { return &ceremony.SaveSnapshotRequest{} }},
+	kms.OpMergeSnapshot: {request: func(*topic) any {
+		return &ceremony.MergeSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"),
+			KeyShares: []kms.SensitiveString{"share"}}
+	}},
 	kms.OpStageSnapshot: {request: func(*topic) any {
 		return &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")}
 	}},

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/kms/identities"
 	"github.com/lockstep-kms/lockstep/kms/keys"
+	"github.com/lockstep-kms/lockstep/kms/merge"
 	"github.com/lockstep-kms/lockstep/kms/secrets"
 	"github.com/lockstep-kms/lockstep/secret"
 )
@@ -27,6 +28,7 @@ func New(c gate.Config) *Service {
 	crypto.Bind(t)
 	cluster.Bind(t)
 	secrets.Bind(t)
+	merge.Bind(t)
 	return &Service{gate.New(c, t)}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"io"
 	"log/slog"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -34,9 +35,16 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
+	return worldAt(t, fsm.NewestLevel)
+}
+
+func worldAt(t *testing.T, level uint32) *world {
+	t.Helper()
 	w := &world{t: t, Cluster: servicetest.New(t), beforeSwitch: func() {}}
-	w.TakeLevel()
-	w.node = w.Node(servicetest.Options{})
+	for w.State().Level() < level {
+		w.TakeLevel()
+	}
+	w.node = w.Node(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}})
 	id := w.node.Catalog.View().ClusterID()
 	w.keeper = &snapshots.Keeper{
 		FSM: w.node.FSM, Catalog: w.node.Catalog, LogNow: w.Now, ClusterID: func() string { return id },
@@ -47,7 +55,10 @@ func newWorld(t *testing.T) *world {
 			return w.Commit(txn)[0], nil
 		},
 		Name: w.node.Name, Version: "test", Partition: "aws", AllowUnlocked: true, Logger: slog.New(slog.DiscardHandler),
+		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
+		Reach:       func() (int64, int64, error) { return 0, 0, nil },
 	}
+	w.node.Break(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
 	w.key = w.node.CreateKey(w.Root)
 	w.saved = w.save()
 	return w

@@ -1,10 +1,12 @@
 package snapshots
 
 import (
+	"bytes"
 	"cmp"
-	"fmt"
-	"io"
+	"maps"
 	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -12,41 +14,50 @@ import (
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
 
-// revived says what a restore would bring back: the keys, access keys and other rights that the earlier state (then) has and the present one
-// (now) has no more. It returns the first most of them, and how many more there are. It writes all of them to list.
-func revived(then, now *catalog.View, most int, list io.Writer) (all []ceremony.Revived, others int) {
-	for _, kind := range []fsm.Kind{fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret} {
-		then.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
-			ref := fsm.Ref{Kind: kind, ID: id}
-			if revision, live := now.State().Revision(kind, id); live && revision == r.Revision {
-				return true
+// revivedKinds are the kinds of records on which rights depend.
+var revivedKinds = []fsm.Kind{
+	fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindAlias, fsm.KindIdentity, fsm.KindCredential,
+	fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret, fsm.KindSetting,
+}
+
+// revived calls found for everything that a restore would bring back: the keys, access keys and other rights that the
+// earlier state (then) has and the present one (now) has no more.
+func revived(then, now *catalog.View, found func(ceremony.Difference)) {
+	for _, kind := range revivedKinds {
+		eachChanged(then, now, kind, func(was, is any) {
+			if what, name, how := revives(was, is); how != "" {
+				found(ceremony.Difference{What: what, Name: name, How: how})
 			}
-			was, err := then.Open(ref)
-			if err != nil {
-				return true // it cannot be used, so it does not come back
-			}
-			var is any
-			if now.Has(ref) {
-				is, _ = now.Open(ref)
-			}
-			if reflect.DeepEqual(was, is) {
-				return true // it was sealed anew
-			}
-			what, name, how := revives(was, is)
-			if how != "" {
-				fmt.Fprintf(list, "%q %q %q\n", what, name, how)
-			}
-			switch {
-			case how == "":
-			case len(all) == most:
-				others++
-			default:
-				all = append(all, ceremony.Revived{What: what, Name: name, How: how})
-			}
-			return true
 		})
 	}
-	return all, others
+	const bound = kms.SettingRevocationBound
+	if !then.Has(then.IDs().Setting(bound)) && then.RevocationBound() > now.RevocationBound() {
+		found(ceremony.Difference{What: "setting", Name: bound, How: "has its default again"})
+	}
+}
+
+// eachChanged visits the records of a kind that view a has and view b has differently or lacks; then inB is nil. A
+// record that does not open in a is passed over, since it is of no use there.
+func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
+	a.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
+		ref := fsm.Ref{Kind: kind, ID: id}
+		other, live := b.State().Get(kind, id)
+		if live && bytes.Equal(other.Body, r.Body) {
+			return true
+		}
+		inA, err := a.Open(ref)
+		if err != nil {
+			return true
+		}
+		var inB any
+		if live {
+			inB, _ = b.Open(ref)
+		}
+		if !reflect.DeepEqual(inA, inB) { // Otherwise it was only sealed anew.
+			visit(inA, inB)
+		}
+		return true
+	})
 }
 
 // revives describes the access regained by reverting a record from is to was, or returns "" if there is none. A missing record is nil.
@@ -59,16 +70,20 @@ func revives(was, is any) (what, name, how string) {
 	}
 	switch was := was.(type) {
 	case *kms.Key:
-		now, _ := is.(*kms.Key)
-		switch {
-		case now != nil && was.State == kms.StateEnabled && now.State != kms.StateEnabled:
-			how = "is enabled again"
-		case now != nil && (was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption):
-			how = "has older versions enabled again"
-		case now != nil && was.DefaultPolicy && !now.DefaultPolicy:
-			how = "has the default policy again"
+		if now, there := is.(*kms.Key); there {
+			how = keyRevives(was, now)
 		}
 		return "key", was.ID, back(how)
+	case *kms.Alias:
+		if now, there := is.(*kms.Alias); there && now.KeyID == was.KeyID {
+			return "", "", ""
+		}
+		return "alias", was.Name, "names key " + was.KeyID + " again"
+	case *kms.Setting:
+		if now, there := is.(*kms.Setting); there && now.Value == was.Value {
+			return "", "", ""
+		}
+		return "setting", was.Name, "is " + was.Value + " again"
 	case *kms.Credential:
 		now, _ := is.(*kms.Credential)
 		if was.Disabled || now != nil && !now.Disabled {
@@ -90,9 +105,39 @@ func revives(was, is any) (what, name, how string) {
 	case *kms.Provider:
 		return "identity provider", was.Name, back("is as it was then")
 	case *kms.Secret:
-		return "secret", was.Name, back("has the versions of then, and no later ones")
+		if now, there := is.(*kms.Secret); there && slices.ContainsFunc(was.Versions, func(v kms.SecretVersion) bool {
+			later := now.Version(v.Version)
+			return !v.Destroyed && (later == nil || later.Destroyed || later.Deleted != 0 && v.Deleted == 0)
+		}) {
+			how = "has versions again that were deleted or destroyed"
+		} else if there {
+			how = "is as it was then"
+		}
+		return "secret", was.Name, back(how)
 	case *kms.Policy:
 		return "policy of key", was.KeyID, back("is as it was then")
 	}
 	return "", "", ""
+}
+
+// keyRevives describes the access regained by reverting a key from now to was.
+func keyRevives(was, now *kms.Key) string {
+	var all []string
+	note := func(when bool, how string) {
+		if when {
+			all = append(all, how)
+		}
+	}
+	leaving := func(k *kms.Key) bool {
+		return k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion
+	}
+	note(was.State == kms.StateEnabled && now.State != kms.StateEnabled, "is enabled again")
+	note(was.State != kms.StateEnabled && !leaving(was) && leaving(now), "is no longer pending deletion")
+	note(was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption, "has older versions enabled again")
+	note(was.DefaultPolicy && !now.DefaultPolicy, "has the default policy again")
+	// A policy may allow by a tag that was removed, or deny by one that was added.
+	note(!maps.Equal(was.Tags, now.Tags), "has the tags of then")
+	note(slices.ContainsFunc(was.AllMaterials(), func(m kms.Material) bool { return !m.Missing && !now.Holds(m.ID) }),
+		"has material again that the cluster no longer has")
+	return strings.Join(all, " and ")
 }

@@ -29,7 +29,7 @@ import (
 const (
 	stagedPart = 128_000 // bytes of a record of a staged state
 	maxStaged  = 1 << 20 // parts: more than fit into a node's memory
-	maxRevived = 1000    // that an answer names
+	maxListed  = 1000    // differences in each list of an answer
 
 	abandonedAfter = 24 * time.Hour
 )
@@ -46,6 +46,7 @@ type Keeper struct {
 	Backups   *Schedule                                // nil when this node makes none
 
 	Name, Version, Partition string
+	PreviousDir              string // where the state is saved before a restore; made when it is needed
 	AllowUnlocked            bool
 	Logger                   *slog.Logger
 }
@@ -64,6 +65,10 @@ func (k *Keeper) Copies() ceremony.Copies {
 	var err error
 	if c.Log, c.Snapshots, err = k.Reach(); err != nil {
 		k.Logger.Warn("it cannot be said how far back the log and the snapshots of this node go", "error", err)
+		c.Trouble = true
+	}
+	if c.Previous, err = k.previousStates(); err != nil {
+		k.Logger.Warn("the states that were saved before restores cannot be listed", "error", err)
 		c.Trouble = true
 	}
 	k.Backups.reach(&c)
@@ -137,49 +142,58 @@ func (k *Keeper) write(ctx context.Context, event string, guards []fsm.Guard, wr
 	return out, nil
 }
 
-// RestoreSnapshot implements gate.Cluster. Everything is verified before anything is changed.
+// RestoreSnapshot implements gate.Cluster. Everything is verified, and the present state is saved, before anything is
+// changed.
 func (k *Keeper) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, uint64, error) {
-	stage, err := stageOf(q.Stage, q.Parts)
-	if err != nil {
-		return nil, 0, err
-	}
 	now := k.FSM.View()
-	if err := mayBegin(now); err != nil {
-		return nil, 0, err
-	}
-	parts := uint32(0)
-	for {
-		if _, staged := now.Revision(fsm.KindStaged, stage.PartID(parts)); !staged {
-			break
-		}
-		parts++
-	}
-	if parts == 0 {
-		return nil, 0, kms.Errorf(kms.CodeConflict, "The cluster has nothing of this backup: another restore was begun since, or this one was given up. Nothing was changed; begin again.")
-	}
-	state, manifest, err := backup.Load(now.OpenStaged(stage, parts), q.Proof)
-	if err != nil {
-		return nil, 0, kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.", err)
-	}
-	if err := k.mayRestore(manifest); err != nil {
-		return nil, 0, err
-	}
-	answer, err := k.judge(ctx, state, manifest, q)
+	from, err := k.openStaged(ctx, now, q, false)
 	if err != nil {
 		return nil, 0, err
 	}
-	if q.Drill {
+	defer from.Seal()
+	answer, err := k.judge(from)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case q.Drill:
 		return answer, k.drop(ctx, func(fsm.ID) bool { return true }), nil
-	}
-	if len(answer.Revived) > 0 && !q.Revive && q.Agreed != answer.List { // or more was taken away since it was listed
+	case !agrees(q, answer):
 		return answer, 0, nil
 	}
-	index, err := k.switchTo(ctx, now, fsm.Switch{Stage: stage, Parts: parts, Hash: manifest.Hash}, manifest.Epoch)
+	var fence []fsm.Guard
+	if k.hasKeys() {
+		fence, err = k.fence(ctx)
+		defer func() {
+			if answer == nil || !answer.Restored {
+				k.lift(ctx, fence)
+			}
+		}()
+		if err == nil {
+			answer, err = k.judge(from) // More may have been made or taken away before the fence stood.
+		}
+		if err != nil || !agrees(q, answer) {
+			return answer, 0, err
+		}
+		if err := k.savePrevious(ctx, answer); err != nil {
+			return nil, 0, err
+		}
+	}
+	to := fsm.Switch{Stage: from.id, Parts: from.parts, Hash: from.manifest.Hash}
+	index, err := k.switchTo(ctx, now, to, from.manifest.Epoch, fence)
+	if kms.CodeOf(err) == kms.CodeOutcomeUnknown && answer.PreviousState != "" {
+		err = kms.Errorf(kms.CodeOutcomeUnknown, "The restore may have taken place: then all nodes are sealed. "+
+			"The state before it is saved on %s as %s.", k.Name, answer.PreviousState).WithCause(err)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
 	answer.Restored = true
 	return answer, index, nil
+}
+
+// agrees reports whether the request agrees to everything that the answer lists.
+func agrees(q *ceremony.RestoreSnapshotRequest, answer *ceremony.RestoreSnapshotAnswer) bool {
+	return answer.List == "" || q.Revive || q.Agreed == answer.List
 }
 
 // mayBegin refuses a restore that the cluster's level does not allow, and one while key shares are being replaced: of these the state before and
@@ -191,7 +205,7 @@ func mayBegin(v *fsm.View) error {
 	rekeying := false
 	v.Ascend(fsm.KindRekey, "", func(fsm.ID, fsm.Record) bool { rekeying = true; return false })
 	if rekeying {
-		return kms.Errorf(kms.CodeConflict, "New key shares are to take over: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends that. Restore then.")
+		return kms.Errorf(kms.CodeConflict, "New key shares are to take over: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends that. Then try again.")
 	}
 	return nil
 }
@@ -202,52 +216,64 @@ func (k *Keeper) mayRestore(m *backup.Manifest) error {
 	if bound == "" || bound == hex.EncodeToString(m.ClusterID[:]) {
 		return nil
 	}
-	return kms.Errorf(kms.CodeConflict, "This backup is of another cluster. To restore it here, stop all nodes, move their data directories away, keep them, and start the nodes with empty ones.")
+	return kms.Errorf(kms.CodeConflict, "This backup is of another cluster, so it cannot be merged, or restored over "+
+		"this one. To restore it on these machines, stop all nodes, move their data directories away, keep them, "+
+		"and start the nodes with empty ones.")
 }
 
-// judge opens the state with the backup's shares, down to every record, and says what it would change.
-func (k *Keeper) judge(ctx context.Context, state *fsm.FSM, m *backup.Manifest, q *ceremony.RestoreSnapshotRequest) (*ceremony.RestoreSnapshotAnswer, error) {
-	shares := make([]string, len(q.KeyShares))
-	for i := range q.KeyShares {
-		shares[i] = string(q.KeyShares[i])
+// judge says what a restore of the backup would bring back, and what it would lose.
+func (k *Keeper) judge(from *staged) (*ceremony.RestoreSnapshotAnswer, error) {
+	m, then := from.manifest, from.View()
+	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index,
+		At: m.Time(), Keys: int(m.Keys), Unreadable: then.Unreadable()}
+	if !k.hasKeys() { // A new cluster has nothing to compare with.
+		return answer, nil
 	}
-	barrier, err := backup.Prove(state.View(), q.Proof, shares, k.AllowUnlocked)
-	if err != nil {
-		return nil, kms.AsError(err)
-	}
-	then := catalog.New(state, k.Partition, k.Logger)
-	if err := then.Unseal(ctx, barrier); err != nil { // which has wiped the barrier
-		return nil, kms.AsError(err)
-	}
-	defer then.Seal()
-	answer := &ceremony.RestoreSnapshotAnswer{ClusterID: hex.EncodeToString(m.ClusterID[:]), Index: m.Index, At: m.Time(), Keys: int(m.Keys), Unreadable: then.View().Unreadable()}
-	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has nothing to compare with
-		defer hold.Release()
-		list := sha256.New()
-		answer.Revived, answer.Others = revived(then.View(), hold.View(), maxRevived, list)
-		if c, _, err := hold.View().SealConfig(); err == nil && c.SetID != m.SetID {
-			answer.Revived = append(answer.Revived, ceremony.Revived{What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares), How: "from before the last rekey open the cluster again: rekey after the restore"})
-			list.Write(c.SetID[:])
-		}
-		if len(answer.Revived) > 0 {
-			answer.List = hex.EncodeToString(list.Sum(nil)[:16])
-		}
-	} else if k.hasKeys() { // sealed meanwhile: nobody could be asked about what comes back
+	hold, err := k.Catalog.Hold()
+	if err != nil { // A node that was sealed meanwhile cannot say what would change.
 		return nil, err
 	}
-	return answer, nil
+	defer hold.Release()
+	now, list := hold.View(), sha256.New()
+	revived(then, now, func(d ceremony.Difference) {
+		fmt.Fprintf(list, "back %q\n", d)
+		if len(answer.Revived) == maxListed {
+			answer.Others++
+		} else {
+			answer.Revived = append(answer.Revived, ceremony.Revived(d))
+		}
+	})
+	lost(then, now, func(d ceremony.Difference) {
+		fmt.Fprintf(list, "lost %q\n", d)
+		if len(answer.Lost) == maxListed {
+			answer.OthersLost++
+		} else {
+			answer.Lost = append(answer.Lost, d)
+		}
+	})
+	if c, _, err := now.SealConfig(); err == nil && c.SetID != m.SetID {
+		answer.Revived = append(answer.Revived, ceremony.Revived{
+			What: "key shares", Name: fmt.Sprintf("%d of %d", m.Threshold, m.Shares),
+			How: "from before the last rekey open the cluster again: rekey after the restore",
+		})
+		list.Write(c.SetID[:])
+	}
+	if len(answer.Revived)+len(answer.Lost) > 0 {
+		answer.List = hex.EncodeToString(list.Sum(nil)[:16])
+	}
+	return answer, hold.Err() // Records that were wiped meanwhile would have passed for unchanged.
 }
 
 func (k *Keeper) hasKeys() bool { return k.FSM.View().Count(fsm.KindSealConfig) > 0 }
 
 // switchTo replaces the state by the staged one. Nobody may have initialized or restored the cluster, or begun or finished a rekey meanwhile.
-func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64) (uint64, error) {
+func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoch uint64, guards []fsm.Guard) (
+	uint64, error) {
 	var random [4]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		return 0, err
 	}
 	s.Epoch = fsm.NextEpoch(k.LogNow(), uint32(random[0])|uint32(random[1])<<8|uint32(random[2])<<16, now.Epoch(), epoch)
-	var guards []fsm.Guard
 	unchanged := []fsm.Ref{{Kind: fsm.KindSealConfig, ID: seal.RecordID}, {Kind: fsm.KindRestore, ID: fsm.SwitchID}}
 	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has no shares to replace
 		unchanged = append(unchanged, hold.View().IDs().Rekey())
@@ -283,6 +309,7 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 
 // DropAbandoned deletes the parts of a restore that nobody went on with for a day. The leader calls it again and again.
 func (k *Keeper) DropAbandoned(ctx context.Context) error {
+	k.liftAbandoned(ctx)
 	abandoned := false
 	k.FSM.View().Ascend(fsm.KindStaged, "", func(_ fsm.ID, first fsm.Record) bool {
 		abandoned = k.LogNow()-first.Stamp > abandonedAfter.Milliseconds()
@@ -292,6 +319,13 @@ func (k *Keeper) DropAbandoned(ctx context.Context) error {
 		k.drop(ctx, func(fsm.ID) bool { return true })
 	}
 	return nil
+}
+
+// dropStage deletes the parts of one stage.
+func (k *Keeper) dropStage(ctx context.Context, name string) {
+	if stage, err := stageOf(name, 0); err == nil {
+		k.drop(ctx, func(id fsm.ID) bool { return strings.HasPrefix(string(id), string(stage[:])) })
+	}
 }
 
 // drop deletes staged parts, and returns the index of the last deletion.

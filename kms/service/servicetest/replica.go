@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
 )
@@ -178,6 +179,21 @@ func (m members) HoldLevel(ctx context.Context, _ bool) (uint64, error) {
 func (m members) SaveSnapshot() *ceremony.SnapshotAnswer {
 	m.note(func(c *Counts) { c.Acts++ })
 	return &ceremony.SnapshotAnswer{Content: m.FSM.View().WriteSnapshot}
+}
+
+// OpenPrevious implements gate.Cluster.
+func (m members) OpenPrevious(string) (*ceremony.SnapshotAnswer, error) { return m.SaveSnapshot(), nil }
+
+// ReadStaged implements gate.Cluster. Without Faults.ReadStaged, the backup is the node's own state.
+func (m members) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
+	read func(*catalog.View) (bool, error)) (uint64, error) {
+	if instead := m.broken().ReadStaged; instead != nil {
+		return instead(ctx, q, read)
+	}
+	if _, err := read(m.Catalog.View()); err != nil {
+		return 0, err
+	}
+	return m.AllowMember(ctx, "")
 }
 
 // StageSnapshot implements gate.Cluster.

@@ -191,6 +191,9 @@ func (c *Cluster) State() *fsm.View {
 
 // Faults are what can be wrong with a node. Each func may be nil and is called for every use.
 type Faults struct {
+	// ReadStaged opens the backup of a merge.
+	ReadStaged func(context.Context, *ceremony.MergeSnapshotRequest, func(*catalog.View) (bool, error)) (uint64, error)
+
 	BeforePropose func(*fsm.Txn)       // before the leader sees a transaction
 	Propose       func(*fsm.Txn) error // fails instead of proposing
 	AfterPropose  func(*fsm.Txn) error // fails after the transaction was applied

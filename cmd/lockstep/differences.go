@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// This file shows how a backup and the cluster differ, for restore and merge, and asks whether to go on.
+
+// listDifferences writes a heading and a line for each difference. It writes nothing if there is none.
+func listDifferences(w io.Writer, heading string, all []ceremony.Difference, others int) {
+	if len(all) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s\n", heading)
+	for _, d := range all {
+		if name := "  " + d.What + " " + cli.Cell(d.Name); len(name)+len(d.How) < 80 {
+			fmt.Fprintln(w, name, cli.Cell(d.How))
+		} else {
+			fmt.Fprintf(w, "%s\n    %s\n", name, cli.Cell(d.How))
+		}
+	}
+	if others > 0 {
+		fmt.Fprintf(w, "  and %d more\n", others)
+	}
+}
+
+// summary names the first differences in one line, for an error message.
+func summary(all []ceremony.Difference, others int) string {
+	const named = 10
+	var words []string
+	for _, d := range all[:min(len(all), named)] {
+		words = append(words, d.What+" "+cli.Cell(d.Name)+" "+cli.Cell(d.How))
+	}
+	if more := others + len(all) - len(words); more > 0 {
+		words = append(words, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(words, "; ")
+}
+
+// agreeTo shows the changes on a terminal and asks for a yes. Without a terminal nobody agrees.
+func (a commands) agreeTo(changes func(io.Writer), question string) (bool, error) {
+	if !a.Asks() {
+		return false, nil
+	}
+	changes(a.Err)
+	typed, err := a.Ask("\n" + question)
+	return typed == "yes", err
+}
+
+// announceBackup tells a person at a terminal which backup and which shares are meant.
+func (a commands) announceBackup(s *snapshotAnswer) {
+	if a.Asks() {
+		fmt.Fprintf(a.Err, "%s has the state of %s with %s.\nIt opens with %d of the %d key shares that begin with %s.\n",
+			s.File, s.At.Format(time.RFC3339), numbered(int(s.Keys), "key"), s.Threshold, s.Shares, s.SharePrefix)
+	}
+}

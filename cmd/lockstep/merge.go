@@ -1,0 +1,160 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/backup"
+	"github.com/lockstep-kms/lockstep/backup/place"
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/offline"
+)
+
+func (a commands) snapshotMerge() *cobra.Command {
+	var r ceremony.MergeSnapshotRequest
+	cmd := &cobra.Command{
+		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
+		Args: cli.AtLeast("FILE"),
+		Long: `Adds the keys, key versions and secret versions that FILE has and the running
+cluster lacks. Nothing is removed or overwritten, so it is safe to run again.
+FILE is a backup of this cluster, the state that a restore saved, or the data
+directory of a stopped node.
+
+It reads a threshold of the key shares that open FILE, from hidden prompts or
+standard input, lists what it would add, and asks.
+
+A key that comes back is Disabled: review its policy, then enable it. A key or
+secret that was destroyed on purpose comes back only if you name it.`,
+		Example: `  lockstep operator snapshot merge yesterday.backup --dry-run
+  lockstep operator snapshot merge yesterday.backup --key alias/payroll
+  lockstep operator snapshot merge /var/lib/lockstep.old --yes < shares.txt`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Connect()
+			if err != nil {
+				return err
+			}
+			r.Unsigned = offline.IsDataDir(args[0])
+			f, s, closeFile, err := a.openToMerge(cmd.Context(), args[0], r.Unsigned)
+			if err != nil {
+				return err
+			}
+			defer closeFile()
+			a.announceBackup(s)
+			if r.KeyShares, err = a.keyShares(args[1:], s.Threshold); err != nil {
+				return err
+			}
+			r.Proof = f.Proof
+			answer, err := a.merge(cmd.Context(), c, f, &r)
+			if err != nil {
+				return err
+			}
+			return a.Print(answer, func(w io.Writer) { mergedRows(w, answer) })
+		},
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&r.Keys, "key", nil, "merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
+	f.StringArrayVar(&r.Secrets, "secret", nil, "merge only the secret of this `NAME` or ARN; repeatable")
+	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
+	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
+	return cli.Calls(cmd, "StageSnapshot", "MergeSnapshot")
+}
+
+// openToMerge opens a backup, or makes a temporary one of a stopped node's data directory.
+func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
+	*backup.File, *snapshotAnswer, func() error, error) {
+	if !directory {
+		return a.openSnapshot(ctx, at, true)
+	}
+	c, err := readWritten(at, func(w io.Writer) error { return offline.Backup(at, w) })
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	f, s, err := readSnapshot(c, c.Size(), at, true)
+	if err != nil {
+		return nil, nil, nil, errors.Join(err, c.Close())
+	}
+	return f, s, c.Close, nil
+}
+
+// readWritten keeps the backup that write produces, as readPipe keeps that of a pipe.
+func readWritten(name string, write func(io.Writer) error) (place.Content, error) {
+	r, w := io.Pipe()
+	defer r.Close()
+	go func() { w.CloseWithError(write(w)) }()
+	return readPipe(r, name)
+}
+
+// isPreviousState reports whether a path has the name of a state that a restore saved on a node.
+func isPreviousState(at string) bool {
+	_, named := backup.ParsePreviousName(filepath.Base(at))
+	return named
+}
+
+// fetchPrevious gets such a state from its node, so that the path that a restore printed works on any machine.
+func (a commands) fetchPrevious(ctx context.Context, at string) (place.Content, error) {
+	c, err := a.Connect()
+	if err != nil {
+		return nil, err
+	}
+	return readWritten(at, func(w io.Writer) error { return c.SavePreviousState(ctx, at, w) })
+}
+
+// merge stages a backup and has the cluster merge it, once a person has agreed.
+func (a commands) merge(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.MergeSnapshotRequest) (
+	answer *ceremony.MergeSnapshotAnswer, err error) {
+	if r.Stage, r.Parts, err = a.stage(ctx, c, f, ""); err != nil {
+		return nil, err
+	}
+	for {
+		done := a.whenSlow("The cluster is comparing and merging. If you interrupt this, run it again.")
+		answer, err = c.MergeSnapshot(ctx, r, client.WaitAll(0))
+		done()
+		if err != nil || answer.Merged || r.DryRun {
+			return answer, err
+		}
+		changes := func(w io.Writer) { mergeDifferences(w, answer, "WOULD ADD") }
+		agreed, err := a.agreeTo(changes, "Type yes to merge: ")
+		if agreed {
+			r.Agreed = answer.List
+			continue
+		}
+		r.DryRun = true // A dry run forgets what was staged.
+		_, dropped := c.MergeSnapshot(ctx, r, client.WaitAll(0))
+		if err == nil {
+			err = fmt.Errorf("nothing was changed: the merge would add this (%s); --dry-run lists it, --yes agrees to it",
+				summary(answer.Added, answer.OthersAdded))
+		}
+		return nil, errors.Join(err, dropped)
+	}
+}
+
+func mergeDifferences(w io.Writer, answer *ceremony.MergeSnapshotAnswer, added string) {
+	listDifferences(w, added, answer.Added, answer.OthersAdded)
+	listDifferences(w, "LEFT IN THE BACKUP", answer.Left, answer.OthersLeft)
+}
+
+func mergedRows(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
+	result, added := "nothing was changed: this was a dry run", "WOULD ADD"
+	switch {
+	case len(answer.Added) == 0:
+		result = "nothing to add"
+	case answer.Merged:
+		result, added = "merged", "ADDED"
+	}
+	cli.Pairs(w, "CLUSTER", answer.ClusterID, "STATE OF", answer.At.Format(time.RFC3339), "RESULT", result)
+	if answer.Unreadable > 0 {
+		cli.Row(w, "DAMAGED", numbered(answer.Unreadable, "record")+" of the backup cannot be opened")
+	}
+	mergeDifferences(w, answer, added)
+	if answer.Merged && len(answer.Added) > 0 {
+		fmt.Fprint(w, "\nA key that came back is disabled. Review its policy, then enable it:\n  lockstep key enable KEY\n")
+	}
+}
