@@ -249,7 +249,7 @@ func TestClientCommands(t *testing.T) {
 		}
 	}
 	for _, op := range kms.Operations {
-		if !called[op] {
+		if !called[op] && op != kms.OpReleaseRestored { // which release calls only on nodes of release 2
 			t.Errorf("%s has no row in the tables of commandTest", op.Name)
 		}
 	}
