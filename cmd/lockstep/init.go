@@ -40,7 +40,10 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
   LOCKSTEP_INIT_TOKEN=... lockstep operator init --shares 5 --threshold 3 --again
   lockstep operator init --threshold 2 --recipient age1... --recipient age1... --recipient age1...`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			oneForEach(cmd, &r.Shares, r.Recipients)
+			holders, err := readRecipients(cmd, r.Recipients, &r.Shares, r.Threshold)
+			if err != nil {
+				return err
+			}
 			if r.InitToken == "" {
 				r.InitToken = kms.SensitiveString(a.Env("LOCKSTEP_INIT_TOKEN"))
 			}
@@ -53,7 +56,7 @@ its holder can open: 'age --decrypt --identity KEY share.age | lockstep operator
 				return err
 			}
 			return a.Print(answer, func(w io.Writer) {
-				shareRows(w, answer.Shares, r.Recipients)
+				shareRows(w, answer.Shares, holders)
 				cli.Pairs(w, "ACCESS KEY ID", answer.AccessKeyID, "SECRET ACCESS KEY", string(answer.SecretAccessKey))
 				fmt.Fprintf(w, "\nThis is shown once. Any %d of the %d shares unseal; fewer tell nothing. Next: lockstep operator unseal --cluster\n",
 					r.Threshold, r.Shares)

@@ -46,14 +46,17 @@ everything written later.`,
 			if err != nil {
 				return err
 			}
-			oneForEach(cmd, &r.Shares, r.Recipients)
+			holders, err := readRecipients(cmd, r.Recipients, &r.Shares, r.Threshold)
+			if err != nil {
+				return err
+			}
 			q := ceremony.CollectRequest{Ceremony: ceremony.KindRekey,
 				Shares: r.Shares, Threshold: r.Threshold, SharesOnly: r.SharesOnly, Recipients: r.Recipients}
 			if r.KeyShares, err = g.shares(cmd.Context(), c, args, q, threshold(cmd.Context(), c)); err != nil {
 				return err
 			}
 			return cli.Call(cmd.Context(), a.App, c, (*client.Client).Rekey, &r, func(w io.Writer, answer *ceremony.RekeyAnswer) {
-				shareRows(w, answer.Shares, r.Recipients)
+				shareRows(w, answer.Shares, holders)
 				cli.Row(w, "REKEY ID", answer.RekeyID)
 				once := "This is shown once. "
 				if len(r.Recipients) > 0 {
@@ -75,15 +78,6 @@ everything written later.`,
 
 // ageFile is a file of age in its text form: nothing else is printed as it is.
 var ageFile = regexp.MustCompile(`\A-----BEGIN AGE ENCRYPTED FILE-----\n(?:[A-Za-z0-9+/=]{1,64}\n)+-----END AGE ENCRYPTED FILE-----\n\z`)
-
-const recipientHelp = "age or SSH public key to encrypt one share to, once for each holder"
-
-// oneForEach makes as many shares as there are recipients, unless --shares says otherwise, which is refused.
-func oneForEach(cmd *cobra.Command, shares *int, recipients []string) {
-	if len(recipients) > 0 && !cmd.Flags().Changed("shares") {
-		*shares = len(recipients)
-	}
-}
 
 // shareRows shows the shares of an answer, and whom each is encrypted to, if it is.
 func shareRows(w io.Writer, shares []kms.SensitiveString, recipients []string) {

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/seal/recipient"
+	"github.com/lockstep-kms/lockstep/text"
+)
+
+const recipientHelp = "age or SSH public keys of one holder, or a file of them; once for each holder"
+
+const maxKeysFile = 1 << 20
+
+// readRecipients replaces each value of --recipient by the keys that it stands for, and returns the holders' names
+// for the output. A private key given by mistake is refused here and never sent. There are as many
+// shares as recipients, unless --shares says otherwise, which the node refuses.
+func readRecipients(cmd *cobra.Command, recipients []string, shares *int, threshold int) (names []string, err error) {
+	if len(recipients) > 0 && !cmd.Flags().Changed("shares") {
+		*shares = len(recipients)
+	}
+	several := false
+	for i, value := range recipients {
+		keys, err := recipientKeys(i+1, value)
+		if err != nil {
+			return nil, err
+		}
+		recipients[i] = keys[0]
+		if len(keys) > 1 {
+			// The comment makes a node of release 2 refuse the request. It would encrypt to the first key alone.
+			recipients[i], several = "# any of\n"+strings.Join(keys, "\n"), true
+		}
+		names = append(names, strings.Join(keys, " or "))
+		if keys[0] != strings.TrimSpace(value) {
+			if parsed, err := recipient.Parse(recipients[i : i+1]); err == nil {
+				names[i] = parsed[0].Name
+			}
+		}
+	}
+	if several && len(recipients) < max(threshold, *shares) {
+		return nil, fmt.Errorf("all keys of one --recipient open the same share, so there are too few holders (%d): "+
+			"give --recipient once for each", len(recipients))
+	}
+	return names, nil
+}
+
+// recipientKeys returns the keys in the file that value names, or else in value itself.
+func recipientKeys(number int, value string) ([]string, error) {
+	if _, err := os.Stat(value); err != nil {
+		keys, err := recipient.Lines(value)
+		if err != nil {
+			return nil, fmt.Errorf("recipient %d names no file, and %w", number, err)
+		}
+		return keys, nil
+	}
+	f, err := os.Open(value)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, maxKeysFile+1))
+	if err != nil {
+		return nil, err
+	}
+	defer clear(raw) // it may be a private key
+	if len(raw) > maxKeysFile {
+		return nil, fmt.Errorf("%s is too large for a file of public keys", cli.Cell(value))
+	}
+	var keys []string
+	decoded, err := text.Decode(raw)
+	if err == nil {
+		keys, err = recipient.Lines(string(decoded))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", cli.Cell(value), err)
+	}
+	return keys, nil
+}
