@@ -995,7 +995,7 @@ tests:
             exp_annotations:
               summary: "The peer certificate of a ends in 19d 22h 0m 0s"
               description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-              runbook: "Issue a new one ('lockstep cert server' or 'lockstep cert node', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+              runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
   - name: LockstepCertificateExpiring is silent
     interval: 15s
     input_series:
@@ -1030,7 +1030,7 @@ tests:
             exp_annotations:
               summary: "The peer certificate of a ends in 12d 22h 0m 0s"
               description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-              runbook: "Issue a new one ('lockstep cert server' or 'lockstep cert node', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+              runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
   - name: LockstepCertificateExpiresSoon is silent
     interval: 15s
     input_series:
@@ -1065,7 +1065,7 @@ tests:
             exp_annotations:
               summary: "The peer certificate of a ends in 1d 23h 59m 0s"
               description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-              runbook: "Issue a new one ('lockstep cert server' or 'lockstep cert node', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
+              runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
   - name: LockstepCertificateExpiresNow is silent
     interval: 15s
     input_series:

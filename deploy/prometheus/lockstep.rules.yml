@@ -253,7 +253,7 @@ groups:
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-          runbook: "Issue a new one ('lockstep cert server' or 'lockstep cert node', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+          runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
       - alert: LockstepCertificateExpiresSoon
         expr: lockstep_certificate_not_after_timestamp_seconds - time() < 14 * 86400
         for: 1h
@@ -261,14 +261,14 @@ groups:
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-          runbook: "Issue a new one ('lockstep cert server' or 'lockstep cert node', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
+          runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one: the node uses it within a minute, or its log says why not."
       - alert: LockstepCertificateExpiresNow
         expr: lockstep_certificate_not_after_timestamp_seconds - time() < 3 * 86400
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: "Without a new one, from then on clients (api), the other nodes (peer) or syslog collectors (audit) do not talk to the node, nor it to them."
-          runbook: "Issue a new one ('lockstep cert server' or 'lockstep cert node', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
+          runbook: "Renew it for the same key ('lockstep cert renew', or your CA) and put it in the place of the old one now: the node uses it within a minute, or its log says why not."
   - name: lockstep-requests
     # The objective is that 99.9 % of requests are not failed by the cluster itself, over 30 days. What callers do wrong does
     # not count. An alert is raised when a long and a short window both use up the 0.1 % too fast, and the long one has more than a
