@@ -14,13 +14,15 @@ import (
 // harmless has the last words of the commands that remove nothing. A command with any other name counts as destructive,
 // so a new one has to be put here or on the page.
 var harmless = strings.Fields(`
-	activate add add-client-id add-user allow assume-role attach attached auto-unseal aws ca cancel-deletion checkpoint
-	close connect create deactivate decapsulate decrypt derive-shared-secret describe disable disconnect doctor enable
-	encapsulate encrypt entities explain find fsck generate-data-key generate-data-key-pair generate-mac get
-	get-session-token groups health hold import import-material import-parameters inspect key-file kubernetes last-usage
-	last-used level lint list list-retirable locked-keys members merge node open operator policy promote prove public-key
-	random re-encrypt rekey replicate report restart rotate save seal search server set-default show sign simulate status
-	tag tail top transfer-leader undelete unseal update-primary-region vault verify verify-mac version who-can whoami`)
+	activate add add-client-id add-user allow assume-role attach attached auto-unseal aws ca cancel-deletion
+	checkpoint close connect create deactivate decapsulate decrypt derive-shared-secret describe disable disconnect
+	doctor enable encapsulate encrypt entities explain find fsck generate-data-key generate-data-key-pair
+	generate-mac get get-session-token groups health hold import import-material import-parameters inspect key-file
+	kubernetes last-usage last-used level lint list list-retirable locked-keys members merge node open operator
+	policy promote prove public-key random re-encrypt rekey replicate report restart rotate save seal search server
+	set-default show sign simulate status tag tail top transfer-leader undelete unseal update-primary-region vault
+	verify verify-mac version who-can whoami
+`)
 
 // despiteTheirNames are the commands that remove something although their last word is harmless elsewhere.
 var despiteTheirNames = []string{"volume rotate", "key tags add", "account alias create", "account disable"}
