@@ -270,7 +270,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 }
 
 // once are events that a kept directory has behind it, and one that comes by the clock.
-var once = []string{"InitializeCluster", "MemberJoined", "AuditHead"}
+var once = []string{"InitializeCluster", "MemberJoined", "LevelTaken", "AuditHead"}
 
 // recordFields lists the fields that audit records have, by the event, from a line of the node's file on.
 func recordFields(t *testing.T, n *cluster.Node, from int) (all []string) {

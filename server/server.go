@@ -157,6 +157,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	n.service = svc
 	n.Keeper = &snapshots.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: replicaOf{n.replica}.Propose, LogNow: n.replica.LogNow, ClusterID: n.dir.ClusterID, Reach: n.replica.Reach,
 		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("service")}
+	n.Keeper.Clock = n.replica.Clock
 	s.keepPreviousStates()
 	s.openSponsor(cfg)
 	n.handlePeers() // whose calls are audited, and answered by the service

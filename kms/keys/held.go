@@ -81,7 +81,8 @@ func guardMaterial(r *gate.Request, c *gate.Change, k *catalog.Key) error {
 		return nil // every first step writes the key's record, which is guarded
 	}
 	ids := r.View.IDs()
-	if slices.ContainsFunc(k.Materials, func(m kms.Material) bool { return !m.Missing && !r.View.Has(ids.Material(m.ID)) }) {
+	gone := func(m kms.Material) bool { return !m.Missing && !r.View.Has(ids.Material(m.ID)) }
+	if slices.ContainsFunc(k.AllMaterials(), gone) {
 		return kms.Errorf(kms.CodeInvalidState, "%s is being destroyed: some of its key material is gone.", k.ARN)
 	}
 	if live := liveMaterials(r, k); len(live) > 0 {

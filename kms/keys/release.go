@@ -93,6 +93,7 @@ func releasing(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
 			fsm.Write{Kind: fsm.KindRestore, ID: id, Revision: v.NextRevision(fsm.KindRestore, id), Body: []byte{0}})
 	}
 	if v.Held() {
+		c.Event = "restore.released"
 		mark(fsm.ReleasedID)
 		c.Guard(fsm.Guard{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: restored})
 	} else if a.Held > 0 && v.Clock().Seen == 0 { // without a Clock this record says up to when a person has agreed

@@ -76,7 +76,11 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	defer offer.wipe()
 	for _, k := range ours {
 		p.Guard(r.View.Guard(ids.Key(k.Scope, k.ID)))
-		if err := m.extend(r, p, k, offer); err != nil {
+		at := slices.IndexFunc(theirs, func(other *kms.Key) bool { return other.Scope == k.Scope })
+		if at >= 0 && k.Deletion > 0 && theirs[at].Deletion == 0 {
+			p.leave("key", m.keyARN(k), "is pending deletion here but not in the backup: cancel that to keep it")
+		}
+		if err := m.extend(r, p, k, offer.in(theirs[max(at, 0)])); err != nil {
 			return nil, err
 		}
 	}
@@ -127,7 +131,12 @@ func (m *merger) mayReturn(now *catalog.View, p *plan, k *kms.Key, ours []*kms.K
 // bringBack turns a key of the backup into one that the cluster takes, and plans the writes of its policy and aliases.
 func (m *merger) bringBack(r *gate.Request, p *plan, k *kms.Key, ours []*kms.Key, offer *offer) error {
 	if len(ours) > 0 { // Related keys have the same materials.
-		k.Materials, k.Merged, k.Announced = ours[0].Materials, ours[0].Merged, ours[0].Announced
+		own := *k
+		k.Materials, k.Merged, k.Announced = slices.Clone(ours[0].Materials), slices.Clone(ours[0].Merged), nil
+		if ours[0].Announced != nil {
+			k.Announced = new(*ours[0].Announced)
+		}
+		offer.keepImports(k, &own)
 		k.MinDecryption, k.MinEncryption, k.Rotation = ours[0].MinDecryption, ours[0].MinEncryption, nil
 	} else {
 		offer.trim(k)

@@ -18,15 +18,24 @@ const maxMaterials = 100
 
 // offer is the material that the backup has of one key, in any of its regions.
 type offer struct {
-	key     *kms.Key                     // in one of the regions; all list the same versions
+	key     *kms.Key                     // in one region: imported material is missing and expires region by region
 	records map[string]*catalog.Material // the material that opens and has not expired, by its id
 	ids     catalog.IDs
+	now     int64 // in ms
 }
 
 // offerOf opens the material of the backup's keys. The caller wipes it.
 func (m *merger) offerOf(r *gate.Request, p *plan, keys []*kms.Key) (*offer, error) {
 	o := &offer{key: keys[0], records: map[string]*catalog.Material{}, ids: r.View.IDs()}
-	for _, one := range o.key.AllMaterials() {
+	var all []kms.Material
+	for _, k := range keys {
+		all = append(all, k.AllMaterials()...)
+	}
+	o.now = r.LogNow()
+	for _, one := range all {
+		if one.Missing || o.records[one.ID] != nil {
+			continue
+		}
 		record, err := live[catalog.Material](m.from, o.ids.Material(one.ID))
 		switch {
 		case kms.CodeOf(err) == kms.CodeSealed:
@@ -51,7 +60,36 @@ func (o *offer) wipe() {
 	}
 }
 
-func (o *offer) has(m kms.Material) bool { return o.records[m.ID] != nil }
+// in returns the offer as the backup's key of one region has it.
+func (o *offer) in(k *kms.Key) *offer {
+	return &offer{key: k, records: o.records, ids: o.ids, now: o.now}
+}
+
+func (o *offer) has(m kms.Material) bool {
+	return o.records[m.ID] != nil && !m.Missing && (m.Expires == 0 || m.Expires > o.now)
+}
+
+// keepImports leaves a replica that comes back with only the imported material that it had itself in the backup.
+func (o *offer) keepImports(k, had *kms.Key) {
+	if k.Origin != kms.OriginExternal {
+		return
+	}
+	own := had.AllMaterials()
+	keep := func(m *kms.Material) {
+		at := slices.IndexFunc(own, func(other kms.Material) bool { return other.ID == m.ID })
+		if m.Missing, m.Expires = at < 0 || !o.has(own[at]), 0; !m.Missing {
+			m.Expires = own[at].Expires
+		}
+	}
+	for _, list := range [][]kms.Material{k.Materials, k.Merged} {
+		for i := range list {
+			keep(&list[i])
+		}
+	}
+	if k.Announced != nil {
+		keep(k.Announced)
+	}
+}
 
 // asMerged returns one of a key's own materials as Key.Merged lists it. Imported material gets another id there: its
 // own is a fingerprint, and the same material may be imported again as another version.
@@ -130,7 +168,7 @@ func (m *merger) extend(r *gate.Request, p *plan, k *kms.Key, o *offer) error {
 			merged = o.asMerged(theirs)
 		}
 		switch ours := o.find(k, merged); {
-		case record == nil, ours != nil && !ours.Missing:
+		case !o.has(theirs), ours != nil && !ours.Missing:
 		case ours != nil && !m.named.keys[arn]:
 			p.leave("key", arn, "lacks its imported version %d, perhaps on purpose; name it (--key) to bring that back",
 				theirs.Version)

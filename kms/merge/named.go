@@ -73,14 +73,18 @@ const (
 	switchSlack = int64(time.Hour / time.Millisecond)
 )
 
-// destroyedKey says why a key that the cluster lacks may have been destroyed on purpose, or "" if it was only lost.
-// Tombstones last a week, so the cluster cannot tell for an old backup.
-func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
-	state := now.State()
-	known := state.DeletionsKnownSince(fsm.KindKey) - switchSlack
+// deletionsKnownSince returns the time, in ms, since which the cluster remembers every deletion of a kind of record.
+func deletionsKnownSince(state *fsm.View, kind fsm.Kind) int64 {
+	known := state.DeletionsKnownSince(kind)
 	if state.Began() != state.Epoch() { // A restore has replaced the tombstones of the time before it.
 		known = max(known, state.RestoredAt())
 	}
+	return known
+}
+
+// destroyedKey says why a key that the cluster lacks may have been destroyed on purpose, or "" if it was only lost.
+// Tombstones last a week, so the cluster cannot tell for an old backup.
+func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
 	earliest := m.from.LogTime() + shortestWait
 	if k.Deletion > 0 {
 		earliest = k.Deletion
@@ -90,10 +94,17 @@ func (m *merger) destroyedKey(now *catalog.View, k *kms.Key) string {
 		return "was destroyed on purpose"
 	case k.Destroying || k.Deletion > 0 && k.Deletion <= now.LogTime():
 		return "was due for deletion"
-	case earliest < known:
+	case earliest+switchSlack < deletionsKnownSince(now.State(), fsm.KindKey):
 		return "may have been destroyed on purpose since this old backup"
 	}
 	return ""
+}
+
+// reusedName reports whether a secret of the cluster may be a new one under the name of the backup's destroyed one. If
+// the backup is the end of the history before this one, each history has created its own instead.
+func (m *merger) reusedName(now *fsm.View, ours, theirs *kms.Secret) bool {
+	ended := m.from.Epoch() < now.Epoch() && m.from.LogTime()+switchSlack >= fsm.EpochTime(now.Epoch())*1000
+	return ours.Created != theirs.Created && ours.Created > m.from.LogTime() && !ended
 }
 
 // destroyedSecret is destroyedKey for a secret, which has no waiting period.
@@ -101,7 +112,7 @@ func (m *merger) destroyedSecret(now *catalog.View, s *kms.Secret) string {
 	switch {
 	case deleted(now, now.IDs().Secret(s.Scope, s.Name)):
 		return "was destroyed on purpose"
-	case m.from.LogTime()+switchSlack < now.State().DeletionsKnownSince(fsm.KindSecret):
+	case m.from.LogTime()+switchSlack < deletionsKnownSince(now.State(), fsm.KindSecret):
 		return "may have been destroyed on purpose since this old backup"
 	}
 	return ""

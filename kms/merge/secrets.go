@@ -63,8 +63,16 @@ func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) 
 		s.ours = new(*theirs)
 		s.ours.Versions = nil
 	}
+	if m.reusedName(r.View.State(), s.ours, theirs) && !m.named.secrets[s.arn] {
+		p.leave("secret", s.arn, "may have been destroyed before its name was used again; name it (--secret) to add it")
+		return p, nil
+	}
 	if err := s.addVersions(); err != nil || len(p.Writes) == 0 {
 		return p, err
+	}
+	for len(s.ours.Versions) > secrets.MaxVersions { // As at a write, the oldest destroyed versions are not listed.
+		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
+		s.ours.Versions = slices.Delete(s.ours.Versions, at, at+1)
 	}
 	p.Guard(r.View.Guard(ref))
 	s.ours.Updated = r.LogNow()
@@ -77,7 +85,7 @@ func (s *secretMerge) addVersions() error {
 	diverged := current.Version > 0 && (theirs == nil || !s.sameVersion(current, *theirs))
 	for _, v := range s.theirs.Versions {
 		if v.Destroyed {
-			if !diverged && v.Version > s.ours.Current().Version { // An older value must not take its place.
+			if !diverged && s.liveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version { // An older value must not take its place.
 				s.ours.Versions = append(s.ours.Versions, v)
 			}
 			continue
@@ -92,6 +100,11 @@ func (s *secretMerge) addVersions() error {
 		}
 		if why == "" {
 			why = s.write(s.from, v, number)
+			if why != "" && !s.named.secrets[s.arn] { // Without this version, an older value might become current.
+				*s.p = plan{}
+				s.p.leave("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version, why)
+				return s.r.Hold.Sealing()
+			}
 		}
 		switch {
 		case why != "":
@@ -116,12 +129,10 @@ func (s *secretMerge) place(v kms.SecretVersion, diverged bool) (number int, why
 	switch {
 	case at >= 0 && !s.ours.Versions[at].Destroyed:
 		return 0, ""
-	case !s.named.all() && !s.named.secrets[s.arn] && !s.underNamedKey(s.theirs)(v):
-		return 0, ""
+	case s.liveVersions()+2 > secrets.MaxVersions && diverged, s.liveVersions() >= secrets.MaxVersions:
+		return 0, "is beyond the limit of versions"
 	case at >= 0:
 		number = s.ours.Versions[at].Version
-	case len(s.ours.Versions)+2 > secrets.MaxVersions && diverged, len(s.ours.Versions) >= secrets.MaxVersions:
-		return 0, "is beyond the limit of versions"
 	case v.Version < newest && s.ours.Version(v.Version) == nil: // Old destroyed versions are no longer listed.
 		number = v.Version
 	case diverged:
@@ -133,6 +144,16 @@ func (s *secretMerge) place(v kms.SecretVersion, diverged bool) (number int, why
 		return 0, "was destroyed on purpose; name the secret (--secret) to bring it back"
 	}
 	return number, ""
+}
+
+// liveVersions counts the versions that the secret has to list: the newest one, and those that are not destroyed.
+func (s *secretMerge) liveVersions() (n int) {
+	for i, v := range s.ours.Versions {
+		if !v.Destroyed || i == len(s.ours.Versions)-1 {
+			n++
+		}
+	}
+	return n
 }
 
 // sameVersion reports whether a version of the cluster is one of the backup, perhaps under another number.

@@ -14,7 +14,12 @@ import (
 // that record, so nothing is destroyed on the strength of a jump that a leader had no time to write down.
 func (r *Replica) watchTime(g *leadership) {
 	v := r.fsm.View()
-	if r.refusesProposals() != nil || r.split.Load() || !g.noting.CompareAndSwap(false, true) {
+	if !g.noting.CompareAndSwap(false, true) {
+		return
+	}
+	if r.refusesProposals() != nil || r.split.Load() { // Nobody can cancel a deletion now, so this time is not measured.
+		g.measured = nil
+		g.noting.Store(false)
 		return
 	}
 	if !level.Taken(v, level.SeenTime) {
@@ -22,7 +27,9 @@ func (r *Replica) watchTime(g *leadership) {
 		g.noting.Store(false)
 		return
 	}
-	next, line, write := r.readTime(g, v.ClockAt(g.found))
+	clock := v.ClockAt(g.found)
+	clock.Agreed = v.ClockAt(r.median(g)).Agreed // The first record keeps a release that came after g.found.
+	next, line, write := r.readTime(g, clock)
 	if !write {
 		g.measured = line
 		g.noting.Store(false)

@@ -116,7 +116,8 @@ func (r *Replica) Levels(ctx context.Context) Levels {
 	ctx, cancel := context.WithTimeout(ctx, r.timing.Confirm)
 	defer cancel()
 	if leader := r.raft.LeaderName(); r.leadership.Load() == nil && leader != "" && leader != r.name {
-		if s, err := callLeader[Levels](ctx, r, leader, methodLevels, levelsRequest{}); err == nil {
+		s, err := callLeader[Levels](ctx, r, leader, methodLevels, levelsRequest{})
+		if err == nil && (s.Next != 0 || s.Level >= r.id.cfg.Level) { // An earlier release knows no next level.
 			return s
 		}
 	}

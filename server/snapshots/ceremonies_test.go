@@ -55,6 +55,7 @@ func worldAt(t *testing.T, level uint32) *world {
 			return w.Commit(txn)[0], nil
 		},
 		Name: w.node.Name, Version: "test", Partition: "aws", AllowUnlocked: true, Logger: slog.New(slog.DiscardHandler),
+		Clock:       w.Now,
 		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
 		Reach:       func() (int64, int64, error) { return 0, 0, nil },
 	}

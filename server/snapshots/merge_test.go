@@ -200,12 +200,56 @@ func TestMergeOfSecrets(t *testing.T) {
 	w.secretIs("kv/version", "1", "2")
 }
 
+func TestDestroyedSecretStaysAway(t *testing.T) {
+	for name, then := range map[string]func(w *world){
+		"its name is used again":              func(w *world) { w.putSecret("kv/a", "new") },
+		"a restore has dropped its tombstone": func(w *world) { w.rollBack() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.putSecret("kv/a", "leaked")
+			old := w.save()
+			w.Advance(day)
+			w.do(kms.OpDestroySecret, &kms.SecretRequest{Name: "kv/a"})
+			then(w)
+			lists(t, w.merge(old).Left, "may have been destroyed")
+		})
+	}
+}
+
+// A secret that lists the most versions, nearly all of them destroyed, still takes the backup's newer ones.
+func TestMergeOfAMuchWrittenSecret(t *testing.T) {
+	w := newWorld(t)
+	w.do(kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(2)})
+	for range 251 {
+		w.putSecret("kv/a", "old")
+	}
+	w.saved = w.save()
+	w.putSecret("kv/a", "newest")
+	w.merge(w.rollBack())
+	got := w.do(kms.OpGetSecret, &kms.GetSecretRequest{Name: "kv/a"}).(*kms.GetSecretAnswer)
+	if !strings.Contains(string(got.Value), "newest") {
+		t.Errorf("version %d is current", got.Version.Version)
+	}
+}
+
+func TestNoOlderValueBecomesCurrent(t *testing.T) {
+	w := newWorld(t)
+	first, second := w.node.CreateKey(w.Root), w.node.CreateKey(w.Root)
+	for _, key := range []string{first, second} {
+		w.do(kms.OpPutSecret, &kms.PutSecretRequest{Name: "kv/a", KeyID: key, Value: []byte(`{"v":"1"}`)})
+	}
+	answer := w.merge(w.rollBack(), first)
+	lists(t, answer.Added, "comes back")
+	lists(t, answer.Left, "needs key "+second)
+}
+
 func TestSecretDoesNotComeUnderAKeyThatIsToBeDeleted(t *testing.T) {
 	w := newWorld(t)
 	w.do(kms.OpPutSecret, &kms.PutSecretRequest{Name: "kv/a", KeyID: w.key, Value: []byte(`{"v":"1"}`)})
 	previous := w.rollBack()
 	w.do(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: w.key})
-	lists(t, w.merge(previous).Left, "cancel its deletion")
+	lists(t, w.merge(previous).Left, "cancel its deletion", "is pending deletion here but not in the backup")
 	w.do(kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: w.key})
 	w.enable(w.key)
 	w.merge(previous)

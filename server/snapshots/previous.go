@@ -76,7 +76,7 @@ func (k *Keeper) liftAbandoned(ctx context.Context) {
 
 // savePrevious saves the present state, reads it back record by record, and says in the answer where it is.
 func (k *Keeper) savePrevious(ctx context.Context, answer *ceremony.RestoreSnapshotAnswer) error {
-	name := backup.PreviousName{Saved: kms.Time(k.LogNow()), Index: k.FSM.View().Index(), Node: k.Name}
+	name := backup.PreviousName{Saved: kms.Time(k.Clock()), Index: k.FSM.View().Index(), Node: k.Name}
 	write := func(w io.Writer) error { _, err := k.Write(w); return err }
 	verify := func(r io.ReaderAt, size int64) error {
 		f, err := backup.Open(r, size)

@@ -56,6 +56,11 @@ func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
 		if !reflect.DeepEqual(inA, inB) { // Otherwise it was only sealed anew.
 			visit(inA, inB)
 		}
+		for _, body := range []any{inA, inB} {
+			if c, is := body.(*kms.Credential); is {
+				clear(c.Secret)
+			}
+		}
 		return true
 	})
 }

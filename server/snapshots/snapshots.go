@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -40,6 +41,7 @@ type Keeper struct {
 	Catalog *catalog.Catalog
 	Propose func(context.Context, *fsm.Txn) (fsm.Outcome, error) // errors are *kms.Error
 	LogNow  func() int64
+	Clock   func() int64 // the voters' clocks, in ms; unlike log time they come back after a jump
 	// ClusterID returns the cluster that the node's data directory belongs to, "" while that is open.
 	ClusterID func() string
 	Reach     func() (log, snapshots int64, err error) // how far back Raft's go on this node, in log time; 0: there is none
@@ -273,7 +275,7 @@ func (k *Keeper) switchTo(ctx context.Context, now *fsm.View, s fsm.Switch, epoc
 	if _, err := rand.Read(random[:]); err != nil {
 		return 0, err
 	}
-	s.Epoch = fsm.NextEpoch(k.LogNow(), uint32(random[0])|uint32(random[1])<<8|uint32(random[2])<<16, now.Epoch(), epoch)
+	s.Epoch = fsm.NextEpoch(k.Clock(), binary.LittleEndian.Uint32(random[:]), now.Epoch(), epoch)
 	unchanged := []fsm.Ref{{Kind: fsm.KindSealConfig, ID: seal.RecordID}, {Kind: fsm.KindRestore, ID: fsm.SwitchID}}
 	if hold, err := k.Catalog.Hold(); err == nil { // a cluster without keys has no shares to replace
 		unchanged = append(unchanged, hold.View().IDs().Rekey())
