@@ -128,7 +128,9 @@ var imports = map[string][]string{
 		"kms/material", "audit", "audit/index", "audit/chain", "audit/sink", "auth",
 		"kms/catalog", "kms/gate", "kms/identities", "kms/service", "server/disk", "server/replica", "server/replica/consensus", "server/replica/rpc", "metrics", "api/wire", "auth/oidc", "auth/limit", "api/door", "api/rest", "api/aws", "api/awskms", "api/awsquery", "api/xks", "api/vault", "api/sys", "kms/ceremony"},
 
-	"cmd/lockstep": {"seal/recipient", "platform", "status", "text", "backup", "backup/place", "seal/provider", "server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream", "cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
+	"cmd/lockstep": {"seal/recipient", "platform", "status", "text", "backup", "backup/place", "seal/provider",
+		"server", "server/offline", "server/settings", "api/client", "transport", "kms", "stream",
+		"cmd/lockstep/internal/cli", "cmd/lockstep/internal/dev",
 		"cmd/lockstep/internal/keycmd", "cmd/lockstep/internal/secretcmd", "cmd/lockstep/internal/cryptocmd", "cmd/lockstep/internal/iamcmd", "cmd/lockstep/internal/auditcmd",
 		"cmd/lockstep/internal/statuscmd", "cmd/lockstep/internal/migratecmd", "cmd/lockstep/internal/kubecmd", "cmd/lockstep/internal/volumecmd", "kms/ceremony"},
 	"cmd/lockstep/internal/auditcmd":  {"text", "api/client", "kms", "audit/chain", "audit/verify", "cmd/lockstep/internal/cli"},

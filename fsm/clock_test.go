@@ -88,7 +88,8 @@ func TestLogTimeIsSetBack(t *testing.T) {
 			if _, oldest := v.Tombstones(); v.LogTime() != want || a.Stamp != want || oldest != want {
 				t.Errorf("%s at level %d: log time %d, stamps %d, %d", name, level, v.LogTime(), a.Stamp, oldest)
 			}
-			if read, err := VerifySnapshot(bytes.NewReader(persist(t, n.FSM))); err != nil || read.Digest() != v.Digest() {
+			if read, err := VerifySnapshot(bytes.NewReader(persist(t, n.FSM))); err != nil ||
+				read.Digest() != v.Digest() {
 				t.Errorf("%s at level %d: the snapshot is of another state: %v", name, level, err)
 			}
 		}

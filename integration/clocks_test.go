@@ -113,7 +113,8 @@ func (s *scheduled) awaitDestroyed(id string) {
 func (s *scheduled) warns(want string) {
 	s.t.Helper()
 	h, err := s.Nodes[0].Client().Health(background(s.t))
-	if err != nil || !strings.Contains(h.Warning, want) || strings.Contains(h.Warning, "snapshot release") != (want != "") {
+	if err != nil || !strings.Contains(h.Warning, want) ||
+		strings.Contains(h.Warning, "snapshot release") != (want != "") {
 		s.t.Fatalf("health does not say %q: %+v, %v", want, h, err)
 	}
 }

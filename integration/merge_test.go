@@ -87,7 +87,8 @@ func TestRestoreByMistakeIsUndone(t *testing.T) {
 	for i, key := range keys {
 		o.must(nil, "key", "enable", key, "--wait", "all")
 		for _, n := range c.Nodes {
-			if _, err := n.Client().Decrypt(background(t), &kms.DecryptRequest{CiphertextBlob: ciphertexts[i]}); err != nil {
+			if _, err := n.Client().Decrypt(background(t),
+				&kms.DecryptRequest{CiphertextBlob: ciphertexts[i]}); err != nil {
 				t.Errorf("%s: %v", n.Name, err)
 			}
 		}

@@ -31,7 +31,8 @@ func TestCertificatesByTheirPage(t *testing.T) {
 	}
 }
 
-// After each step of the page's rotation, clients with the bundle of that step accept the API and operator certificates.
+// After each step of the page's rotation, clients with the bundle of that step accept the API and operator
+// certificates.
 func TestNewCAReachesClients(t *testing.T) {
 	t.Parallel()
 	const page, section = "operations/certificates.md", "Rotating the CA"
@@ -57,7 +58,8 @@ func TestNewCAReachesClients(t *testing.T) {
 		for _, name := range names {
 			pair, err := transport.LoadPair(in(name+".pem"), in(name+"-key.pem"))
 			check(t, err)
-			_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+			_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots,
+				KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 			check(t, err)
 		}
 	}

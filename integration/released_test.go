@@ -78,7 +78,8 @@ func TestBackupOfRelease2(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Seams: seams})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
-		if problem, err := (operator{t, c, dir, nil}).run(nil, "operator", "snapshot", "restore", keptBackup); err != nil {
+		if problem, err := (operator{t, c, dir, nil}).run(nil, "operator", "snapshot", "restore",
+			keptBackup); err != nil {
 			return notYet("%s", problem)
 		}
 		return nil
@@ -136,7 +137,8 @@ func keepDirectory(t *testing.T, release int, archive string, raft func(*server.
 	c.Init()
 	c.Unseal()
 	w := newWorld(t, c, oidctest.New(t))
-	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem", "data"}
+	files := []string{"known.json", "audit.jsonl", "own/" + transport.CACertFile, "own/node.pem", "own/node-key.pem",
+		"data"}
 	if release >= 2 {
 		w.level2()
 		var saved bytes.Buffer

@@ -114,7 +114,8 @@ func (u *upgrade) between(n *cluster.Node, release int) {
 	u.t.Helper()
 	ctx := background(u.t)
 	runs := fmt.Sprintf("runs release %d (%s)", release, cluster.Commits[release][:12])
-	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict || !strings.Contains(err.Error(), runs) {
+	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict ||
+		!strings.Contains(err.Error(), runs) {
 		u.t.Errorf("taking the level beside nodes of release %d: %v", release, err)
 	}
 	if s, err := n.Client().HoldLevel(ctx, &kms.HoldLevelRequest{}); err != nil || !s.Held || len(s.WaitingFor) != 2 {
@@ -155,8 +156,10 @@ func (u *upgrade) leftBehind(n *cluster.Node, before, now string, anew bool) {
 	u.c.Eventually(30*time.Second, n.Name+" is told to install the newer release, or cannot read its own data", func(context.Context) error {
 		log, err := os.ReadFile(file)
 		said := string(log[min(len(earlier), len(log)):])
-		unreadable := strings.Contains(said, "is not known to this release") || strings.Contains(said, "knows levels up to")
-		if strings.Contains(said, fmt.Sprintf("install release %d or later there", level.Newest)) || !anew && unreadable {
+		unreadable := strings.Contains(said, "is not known to this release") ||
+			strings.Contains(said, "knows levels up to")
+		if strings.Contains(said, fmt.Sprintf("install release %d or later there", level.Newest)) ||
+			!anew && unreadable {
 			return nil
 		}
 		return notYet("it says neither: %v", err)

@@ -20,7 +20,8 @@ func (n *node) health(st replica.Status) sys.Health {
 	_, revision, configErr := n.sealConfig()
 	h := sys.Health{Name: n.cfg.Name, Version: n.version, Initialized: n.initialized(revision), Sealed: n.catalog.Sealed(),
 		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied, LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.replica.LevelsSeen()), Backup: n.Backups.State(), AutoUnseal: n.unattended.State(),
-		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.awaitsRelease(), n.watch.text()}, func(s string) bool { return s == "" }), "; ")}
+		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.awaitsRelease(), n.watch.text()},
+			func(s string) bool { return s == "" }), "; ")}
 	if !h.Initialized && h.Warning == "" && st.LeaderName == "" { // the cluster has not formed yet: say what it waits for
 		h.Warning = st.Reason
 	}

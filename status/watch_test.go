@@ -20,7 +20,8 @@ func TestWatchWarnsOfTwoVoters(t *testing.T) {
 		var reports [][]byte
 		for _, name := range names {
 			health := wire.HealthAnswer{Name: name, Initialized: true, CanServeCrypto: true, CanWrite: true}
-			w = NewWatch(func() wire.HealthAnswer { return health }, func() []*dto.MetricFamily { return nil }, time.Now)
+			w = NewWatch(func() wire.HealthAnswer { return health }, func() []*dto.MetricFamily { return nil },
+				time.Now)
 			report, err := w.Report()
 			if err != nil {
 				t.Fatal(err)

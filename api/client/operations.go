@@ -42,8 +42,8 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, opts ...Option) 
 	return c.saveSnapshot(ctx, nil, w, opts)
 }
 
-// SavePreviousState writes to w the backup that a node saved before a restore. file is the path or name that the restore
-// answered. The node that has it must be among the client's addresses.
+// SavePreviousState writes to w the backup that a node saved before a restore. file is the path or name that the
+// restore answered. The node that has it must be among the client's addresses.
 func (c *Client) SavePreviousState(ctx context.Context, file string, w io.Writer, opts ...Option) error {
 	name := file[strings.LastIndexAny(file, `/\`)+1:] // The node's system may be another than the client's.
 	if name == "" {

@@ -56,7 +56,8 @@ func (a commands) agreeTo(changes func(io.Writer), question string) (bool, error
 // announceBackup tells a person at a terminal which backup and which shares are meant.
 func (a commands) announceBackup(s *snapshotAnswer) {
 	if a.Asks() {
-		fmt.Fprintf(a.Err, "%s has the state of %s with %s.\nIt opens with %d of the %d key shares that begin with %s.\n",
+		fmt.Fprintf(a.Err, "%s has the state of %s with %s.\n"+
+			"It opens with %d of the %d key shares that begin with\n%s.\n",
 			s.File, s.At.Format(time.RFC3339), numbered(int(s.Keys), "key"), s.Threshold, s.Shares, s.SharePrefix)
 	}
 }

@@ -47,7 +47,8 @@ func storedSince(t *testing.T, release uint32) {
 	}
 	now := map[string]bool{}
 	for _, kind := range fsm.Kinds() {
-		if body, ok := newBody(kind); ok && !later(func(f *level.Feature) bool { return slices.Contains(f.Records, kind) }) {
+		added := later(func(f *level.Feature) bool { return slices.Contains(f.Records, kind) })
+		if body, ok := newBody(kind); ok && !added {
 			fieldsOf(reflect.TypeOf(body), now)
 		}
 	}
@@ -83,7 +84,9 @@ func storedSince(t *testing.T, release uint32) {
 		if !strings.HasPrefix(name, "key spec ") && !strings.HasPrefix(name, "setting ") {
 			name, _, _ = strings.Cut(stored, " ")
 		}
-		leveled := later(func(f *level.Feature) bool { return slices.Contains(slices.Concat(f.Fields, f.Values), name) })
+		leveled := later(func(f *level.Feature) bool {
+			return slices.Contains(slices.Concat(f.Fields, f.Values), name)
+		})
 		if leveled == slices.Contains(then, stored) {
 			t.Errorf("release %d does not know %q: name it among the Fields or Values of a feature of a higher level "+
 				"in level/table.go, and write it only after View.Allow", release, name)

@@ -34,13 +34,17 @@ type (
 	// RestoreSnapshotRequest puts a staged state in the place of the cluster's. All nodes are sealed then, and open with the backup's shares.
 	RestoreSnapshotRequest struct {
 		Stage     string                   `json:"stage" is:"required,noted,StageID"`
-		Parts     int                      `json:"parts" is:"noted"`                        // how many were staged
-		Proof     []byte                   `json:"proof" is:"required"`                     // the backup's manifest and its MAC
-		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"`      // a threshold of the backup's own
-		Revive    bool                     `json:"revive,omitempty" is:"noted"`             // restore, whatever is lost or comes back
-		Agreed    string                   `json:"agreed,omitempty" is:"noted,RevivedList"` // restore if it does only what an earlier answer listed: its list
-		Drill     bool                     `json:"drill,omitempty" is:"noted"`              // do everything but the restore, and forget what was staged
-		InitToken redact.SensitiveString   `json:"init_token,omitempty"`                    // of the node's configuration, while the cluster has no keys
+		Parts     int                      `json:"parts" is:"noted"`                   // how many were staged
+		Proof     []byte                   `json:"proof" is:"required"`                // the manifest and its MAC
+		KeyShares []redact.SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of its own
+		// Restore, whatever is lost or comes back.
+		Revive bool `json:"revive,omitempty" is:"noted"`
+		// Restore if it does only what an earlier answer has listed: the list of that answer.
+		Agreed string `json:"agreed,omitempty" is:"noted,RevivedList"`
+		// Do everything but the restore, and forget what was staged.
+		Drill bool `json:"drill,omitempty" is:"noted"`
+		// The token of the node's configuration, while the cluster has no keys.
+		InitToken redact.SensitiveString `json:"init_token,omitempty"`
 	}
 
 	// RestoreSnapshotAnswer says what was restored, or would be. If something would be lost or come back, nothing is

@@ -92,7 +92,8 @@ func left(c *ceremony.Copies, deleted, brought int64) (all []ceremony.LeftCopy) 
 	}
 	// A previous state may be of another history, in which the key outlived this deletion.
 	if n := len(c.Previous); n > 0 {
-		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState, Until: &c.Previous[n-1].Until})
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState,
+			Until: &c.Previous[n-1].Until})
 	}
 	return all
 }

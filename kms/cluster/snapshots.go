@@ -39,7 +39,8 @@ func restoreElements(_ *gate.Request, a *ceremony.RestoreSnapshotAnswer) []audit
 
 // RestoreElements is what the audit trail says of a restore: how old the state is, and how many rights came back that had been taken away.
 func RestoreElements(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
-	all := []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)), audit.Int("keys", int64(a.Keys)),
+	all := []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)),
+		audit.Int("keys", int64(a.Keys)),
 		audit.Int("unreadable", int64(a.Unreadable)), audit.Int("revived", int64(len(a.Revived)+a.Others)), {Key: "at", Value: audit.Stamp(a.At)}}
 	all = append(all, audit.Int("lost", int64(len(a.Lost)+a.OthersLost)))
 	return append(all, audit.Texts("previousState", a.PreviousState)...)

@@ -30,7 +30,8 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		if err != nil || c == nil {
 			return false, err
 		}
-		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.based(), Writes: c.Writes, ScopeGuards: c.Below, Guards: r.guards(c.Guards)}
+		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.based(), Writes: c.Writes, ScopeGuards: c.Below,
+			Guards: r.guards(c.Guards)}
 		outcome, err := r.Replica.Propose(ctx, &txn)
 		if err != nil {
 			if nodeWide(err) {

@@ -474,7 +474,8 @@ func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate
 	}
 	window := gate.OrElse(q.PendingWindowInDays, defaultWindow)
 	changed := k.Key
-	changed.State, changed.Window, changed.Deletion = kms.StatePendingDeletion, int32(window), windowEnd(r, int32(window))
+	changed.State, changed.Window = kms.StatePendingDeletion, int32(window)
+	changed.Deletion = windowEnd(r, changed.Window)
 	if k.Primary() && len(k.MultiRegion.Regions) > 1 {
 		changed.State, changed.Deletion = kms.StatePendingReplicaDeletion, 0
 	}

@@ -53,7 +53,8 @@ func choose(set map[string]bool, what string, names []string, found map[string][
 	for _, name := range names {
 		switch arns := found[name]; {
 		case len(arns) == 0:
-			return kms.Errorf(kms.CodeNotFound, "The backup has no %s %s. Nothing was changed.", what, kms.Printable(name))
+			return kms.Errorf(kms.CodeNotFound, "The backup has no %s %s. Nothing was changed.", what,
+				kms.Printable(name))
 		case len(arns) > 1 && !kms.IsMultiRegionID(name):
 			return kms.Errorf(kms.CodeValidation, "In the backup, %s names both %s and %s: give the ARN.",
 				kms.Printable(name), arns[0], arns[1])

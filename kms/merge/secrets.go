@@ -85,7 +85,8 @@ func (s *secretMerge) addVersions() error {
 	diverged := current.Version > 0 && (theirs == nil || !s.sameVersion(current, *theirs))
 	for _, v := range s.theirs.Versions {
 		if v.Destroyed {
-			if !diverged && s.liveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version { // An older value must not take its place.
+			// An older value must not take its place.
+			if !diverged && s.liveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version {
 				s.ours.Versions = append(s.ours.Versions, v)
 			}
 			continue
@@ -102,7 +103,8 @@ func (s *secretMerge) addVersions() error {
 			why = s.write(s.from, v, number)
 			if why != "" && !s.named.secrets[s.arn] { // Without this version, an older value might become current.
 				*s.p = plan{}
-				s.p.leave("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version, why)
+				s.p.leave("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version,
+					why)
 				return s.r.Hold.Sealing()
 			}
 		}

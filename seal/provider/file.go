@@ -60,13 +60,15 @@ func (k keyFile) read() (secret.Bytes, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is no file", k.path)
 	}
-	// The group may read: Kubernetes' fsGroup adds that to every secret, and systemd's credentials show it for their ACL.
+	// The group may read: Kubernetes' fsGroup adds that to every secret, and systemd's credentials show it for their
+	// ACL.
 	if mode := info.Mode().Perm(); platform.PrivateModes && mode&0o037 != 0 {
 		remedy := "chmod 600, or 640"
 		if readOnlyMount(k.path) {
 			remedy = "its mount is read-only, so set the mode where it is mounted; in Kubernetes, defaultMode: 0440"
 		}
-		return nil, fmt.Errorf("%s has mode %04o: only its owner may write it, and only its owner and group read it (%s)",
+		return nil, fmt.Errorf("%s has mode %04o: only its owner may write it, and only its owner and group read it "+
+			"(%s)",
 			k.path, mode, remedy)
 	}
 	f, err := os.Open(k.path)

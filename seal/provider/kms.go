@@ -71,7 +71,8 @@ func (k *awsKMS) Encrypt(ctx context.Context, cluster string, key []byte) (strin
 // Decrypt implements Provider.
 func (k *awsKMS) Decrypt(ctx context.Context, cluster, name string, ciphertext []byte) (secret.Bytes, error) {
 	var a answer
-	err := k.Call(ctx, "Decrypt", &message{KeyID: k.here(name), CiphertextBlob: ciphertext, EncryptionContext: contextOf(cluster)}, &a)
+	err := k.Call(ctx, "Decrypt", &message{KeyID: k.here(name), CiphertextBlob: ciphertext,
+		EncryptionContext: contextOf(cluster)}, &a)
 	if err != nil {
 		return nil, err
 	}

@@ -78,7 +78,8 @@ var keyStart = regexp.MustCompile(`(?:sk-)?(?:ssh|ecdsa)-(?:ed25519|rsa|dss|sha2
 // The error continues a sentence about the text and never quotes it, since it may hold a private key.
 func Lines(text string) ([]string, error) {
 	if strings.Contains(text, "AGE-SECRET-KEY-") || strings.Contains(text, "PRIVATE KEY") {
-		return nil, errors.New("holds a private key; give the public one (the .pub file, or what 'age-keygen -y' prints)")
+		return nil, errors.New("holds a private key; give the public one (the .pub file, or what 'age-keygen -y' " +
+			"prints)")
 	}
 	var keys []string
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {

@@ -17,7 +17,8 @@ func (r *Replica) watchTime(g *leadership) {
 	if !g.noting.CompareAndSwap(false, true) {
 		return
 	}
-	if r.refusesProposals() != nil || r.split.Load() { // Nobody can cancel a deletion now, so this time is not measured.
+	// Nobody can cancel a deletion now, so this time is not measured.
+	if r.refusesProposals() != nil || r.split.Load() {
 		g.measured = nil
 		g.noting.Store(false)
 		return
@@ -51,7 +52,8 @@ func (r *Replica) watchTime(g *leadership) {
 }
 
 // readTime compares the voters' clocks with the time that this leader has measured on its boot clock, or else with the
-// time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be written.
+// time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be
+// written.
 func (r *Replica) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logtime.Sample, write bool) {
 	boot := r.clock.Boot()
 	now := r.medianAt(g, boot)

@@ -30,7 +30,8 @@ func (w *world) do(op *kms.Operation, request any) any {
 
 func (w *world) encrypt(key string) []byte {
 	w.t.Helper()
-	return w.do(kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("kept")}).(*kms.EncryptAnswer).CiphertextBlob
+	return w.do(kms.OpEncrypt, &kms.EncryptRequest{KeyID: key,
+		Plaintext: []byte("kept")}).(*kms.EncryptAnswer).CiphertextBlob
 }
 
 // decrypts fails unless decrypting each ciphertext ends with the code; "" is success.
@@ -64,7 +65,8 @@ func (w *world) importInto(key string, how kms.ImportType) string {
 	}).(*kms.GetParametersForImportAnswer)
 	public, err := x509.ParsePKIXPublicKey(p.PublicKey)
 	w.must(err)
-	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), []byte(rand.Text()+"padded"), nil)
+	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), []byte(rand.Text()+"padded"),
+		nil)
 	w.must(err)
 	return w.do(kms.OpImportKeyMaterial, &kms.ImportKeyMaterialRequest{
 		KeyID: key, ImportToken: p.ImportToken, EncryptedKeyMaterial: wrapped, ImportType: how,
@@ -99,11 +101,13 @@ func (w *world) secretIs(name string, want ...string) {
 // bring stages a backup, and returns the request that restores it.
 func (w *world) bring(f *backup.File) *ceremony.RestoreSnapshotRequest {
 	w.t.Helper()
-	q := &ceremony.RestoreSnapshotRequest{Stage: stage(9), Proof: f.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}}
+	q := &ceremony.RestoreSnapshotRequest{Stage: stage(9), Proof: f.Proof,
+		KeyShares: []kms.SensitiveString{w.KeyShare()}}
 	state, err := io.ReadAll(f.Snapshot())
 	w.must(err)
 	for part := range slices.Chunk(state, ceremony.StagedBytes) {
-		_, err = w.keeper.StageSnapshot(w.t.Context(), &ceremony.StageSnapshotRequest{Stage: q.Stage, Part: q.Parts, Data: part})
+		_, err = w.keeper.StageSnapshot(w.t.Context(),
+			&ceremony.StageSnapshotRequest{Stage: q.Stage, Part: q.Parts, Data: part})
 		w.must(err)
 		q.Parts++
 	}

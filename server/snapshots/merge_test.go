@@ -22,7 +22,8 @@ func (w *world) destroy(key string) {
 	w.do(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
 	w.Advance(8 * day)
 	w.must(w.node.RunDue(w.t.Context()))
-	if _, err := w.node.Do(w.Root, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}); kms.CodeOf(err) != kms.CodeNotFound {
+	if _, err := w.node.Do(w.Root, kms.OpDescribeKey,
+		&kms.DescribeKeyRequest{KeyID: key}); kms.CodeOf(err) != kms.CodeNotFound {
 		w.t.Fatalf("the key is not destroyed: %v", err)
 	}
 }
@@ -120,7 +121,8 @@ func TestMergedMaterialNeedsLevel3(t *testing.T) {
 	w.rotate(w.key)
 	previous := w.rollBack()
 	w.rotate(w.key)
-	if _, err := w.tryMerge(previous, ceremony.MergeSnapshotRequest{Yes: true}); kms.CodeOf(err) != kms.CodeLevelNotTaken {
+	if _, err := w.tryMerge(previous,
+		ceremony.MergeSnapshotRequest{Yes: true}); kms.CodeOf(err) != kms.CodeLevelNotTaken {
 		t.Error(err)
 	}
 	if revision, _ := w.State().Revision(fsm.KindRestore, fsm.FenceID); revision != 0 {
@@ -133,8 +135,9 @@ func TestDestroyedKeyComesBackOnlyByName(t *testing.T) {
 		then func(w *world)
 		says string
 	}{
-		"with its tombstone":                    {func(*world) {}, "was destroyed on purpose"},
-		"without its tombstone":                 {func(w *world) { w.Advance(8 * day); w.DropTombstones() }, "may have been destroyed"},
+		"with its tombstone": {func(*world) {}, "was destroyed on purpose"},
+		"without its tombstone": {func(w *world) { w.Advance(8 * day); w.DropTombstones() },
+			"may have been destroyed"},
 		"after a restore to before it was made": {func(w *world) { w.rollBack() }, "may have been destroyed"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -279,7 +282,8 @@ func TestMergeOfImportedMaterial(t *testing.T) {
 	w.decrypts("", ofFirst, w.encrypt(key))
 	answer := w.do(kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ofFirst}).(*kms.DecryptAnswer)
 	before := w.materials()
-	w.do(kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: answer.KeyMaterialID})
+	w.do(kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key,
+		KeyMaterialID: answer.KeyMaterialID})
 	w.decrypts(kms.CodeInvalidCiphertext, ofFirst)
 	if lists(t, w.merge(previous).Added); w.materials() != before-1 {
 		t.Error("deleted merged material has a record")
@@ -344,7 +348,8 @@ func TestInterruptedMerge(t *testing.T) {
 func TestMergeRefusesAnotherCluster(t *testing.T) {
 	w, other := newWorld(t), newWorld(t)
 	w.keeper.ClusterID = other.keeper.ClusterID
-	_, err := w.tryMerge(other.saved, ceremony.MergeSnapshotRequest{Yes: true, KeyShares: []kms.SensitiveString{other.KeyShare()}})
+	_, err := w.tryMerge(other.saved, ceremony.MergeSnapshotRequest{Yes: true,
+		KeyShares: []kms.SensitiveString{other.KeyShare()}})
 	if kms.CodeOf(err) != kms.CodeConflict || !strings.Contains(err.Error(), "another cluster") {
 		t.Error(err)
 	}

@@ -138,7 +138,8 @@ func keyRevives(was, now *kms.Key) string {
 	}
 	note(was.State == kms.StateEnabled && now.State != kms.StateEnabled, "is enabled again")
 	note(was.State != kms.StateEnabled && !leaving(was) && leaving(now), "is no longer pending deletion")
-	note(was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption, "has older versions enabled again")
+	note(was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption,
+		"has older versions enabled again")
 	note(was.DefaultPolicy && !now.DefaultPolicy, "has the default policy again")
 	// A policy may allow by a tag that was removed, or deny by one that was added.
 	note(!maps.Equal(was.Tags, now.Tags), "has the tags of then")

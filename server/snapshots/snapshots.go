@@ -207,7 +207,8 @@ func mayBegin(v *fsm.View) error {
 	rekeying := false
 	v.Ascend(fsm.KindRekey, "", func(fsm.ID, fsm.Record) bool { rekeying = true; return false })
 	if rekeying {
-		return kms.Errorf(kms.CodeConflict, "New key shares are to take over: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends that. Then try again.")
+		return kms.Errorf(kms.CodeConflict, "New key shares are to take over: 'lockstep operator rekey finish' or "+
+			"'lockstep operator rekey cancel' ends that. Then try again.")
 	}
 	return nil
 }

@@ -43,7 +43,8 @@ func (k *Keeper) openStaged(ctx context.Context, now *fsm.View, q *ceremony.Rest
 	}
 	state, manifest, err := backup.Load(now.OpenStaged(id, s.parts), q.Proof)
 	if err != nil {
-		return nil, kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.", err)
+		return nil, kms.Errorf(kms.CodeValidation, "What was staged is not the whole backup: %v. Nothing was changed.",
+			err)
 	}
 	if err := k.mayRestore(manifest); err != nil {
 		return nil, err
@@ -78,8 +79,8 @@ func (k *Keeper) openBarrier(v *fsm.View, q *ceremony.RestoreSnapshotRequest, un
 func sharesError(err error, m *backup.Manifest) error {
 	switch code := kms.CodeOf(err); {
 	case code == kms.CodeShareSuperseded:
-		return kms.Errorf(code, "This key share is of another set. The backup opens with the set that was valid on %s: "+
-			"%d of the %d shares that begin with %s. Nothing was changed.",
+		return kms.Errorf(code, "This key share is of another set. The backup opens with the set that was "+
+			"valid on %s: %d of the %d shares that begin with %s. Nothing was changed.",
 			m.Time().Format(time.DateOnly), m.Threshold, m.Shares, m.SharePrefix())
 	case errors.Is(err, backup.ErrFile):
 		return kms.Errorf(kms.CodeValidation, "Nothing was changed: %v.", err)
