@@ -41,8 +41,13 @@ func (p *portion) add(s chaos.Schedule, r chaos.Result) (news bool) {
 	p.Schedules++
 	p.Lived += r.Length
 	p.Counts[fmt.Sprint("cluster of-", s.Nodes)]++
+	slipped := false
 	for name, n := range r.Counts {
 		p.Counts[name] += n
+		slipped = slipped || strings.HasPrefix(name, "slip ")
+	}
+	if slipped {
+		p.Counts["cluster with-a-slip"]++
 	}
 	if len(r.Violations) == 0 {
 		return false
@@ -59,7 +64,7 @@ type ledger struct {
 	portions           []portion
 }
 
-func openLedger(path string, real bool) (*ledger, error) {
+func openLedger(path string, real, careless bool) (*ledger, error) {
 	if path == "" {
 		return &ledger{}, nil
 	}
@@ -69,6 +74,9 @@ func openLedger(path string, real bool) (*ledger, error) {
 	}
 	if real { // such runs have sums and seeds of their own
 		code += " (real)"
+	}
+	if careless {
+		code += " (careless)"
 	}
 	return readLedger(path, commit, code)
 }
@@ -153,7 +161,8 @@ func (l *ledger) print(w io.Writer) {
 	for _, f := range sum.Failed {
 		groups["FAILED"] = append(groups["FAILED"], fmt.Sprintf("seed %d (%s)", f.Seed, f.Rule))
 	}
-	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "advice", "call", "FAILED"} {
+	for _, group := range []string{"cluster", "step", "skipped", "succeeded", "slip", "deletion", "history", "advice",
+		"call", "FAILED"} {
 		printGroup(w, group, groups[group])
 	}
 	if begun > sum.Schedules {

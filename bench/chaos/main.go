@@ -21,7 +21,7 @@ type options struct {
 	limit, shorten     time.Duration
 	ledger, out        string
 	repeat, plant      string
-	real               bool
+	real, careless     bool
 }
 
 // player plays one schedule after the other. An error means that it could not, not that the cluster did wrong.
@@ -52,6 +52,7 @@ func main() {
 	flag.StringVar(&o.repeat, "repeat", "", "run the schedule in this `file` until it fails")
 	flag.DurationVar(&o.shorten, "shorten", 2*time.Minute, "time for shortening the first failure of each rule")
 	flag.BoolVar(&o.real, "real", false, "run real processes in network namespaces, in real time; needs root on Linux")
+	flag.BoolVar(&o.careless, "careless", false, "play only schedules in which the operator slips")
 	flag.StringVar(&o.plant, "plant", "", "plant the bug of this `name`, or all in turn, and run until it is caught")
 	flag.Parse()
 	if flag.NArg() > 0 || o.workers < 1 || o.schedules < 0 {
@@ -66,6 +67,14 @@ func main() {
 	}
 }
 
+// author returns what makes the schedule of a seed.
+func author(careless bool) func(seed uint64) chaos.Schedule {
+	if careless {
+		return chaos.Careless
+	}
+	return chaos.Random
+}
+
 func run(ctx context.Context, o options) error {
 	if o.plant != "" {
 		return runPlanted(ctx, o)
@@ -74,7 +83,7 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	s := search{options: o, schedule: chaos.Random, newPlayer: func() player { return &worker{binary: self} }}
+	s := search{options: o, schedule: author(o.careless), newPlayer: func() player { return &worker{binary: self} }}
 	if o.schedules == 0 && o.limit == 0 {
 		s.schedules = 200
 	}
@@ -89,7 +98,7 @@ func run(ctx context.Context, o options) error {
 		}
 		s.schedule, s.firstOnly, o.ledger = func(uint64) chaos.Schedule { return kept }, true, ""
 	}
-	book, err := openLedger(o.ledger, o.real)
+	book, err := openLedger(o.ledger, o.real, o.careless)
 	if err != nil {
 		return err
 	}

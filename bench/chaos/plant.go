@@ -65,7 +65,7 @@ func runPlanted(ctx context.Context, o options) error {
 
 func (h hunt) run(ctx context.Context, out io.Writer, bugs []plant.Bug) error {
 	for seed := h.seed; seed < h.seed+controls; seed++ {
-		if broken, err := h.unplanted(ctx, seed); err != nil || len(broken) > 0 {
+		if broken, err := h.unplanted(ctx, author(h.careless)(seed)); err != nil || len(broken) > 0 {
 			return cmp.Or(err, fmt.Errorf("seed %d fails with no bug on: %v", seed, broken))
 		}
 	}
@@ -104,7 +104,8 @@ func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 	p := h.newPlayer(bug.Name)
 	defer p.close()
 	for seed := h.seed; seed < h.seed+uint64(h.schedules); seed++ {
-		o, err := p.play(ctx, chaos.Random(seed))
+		schedule := author(h.careless || bug.Careless)(seed)
+		o, err := p.play(ctx, schedule)
 		if err != nil {
 			return catch{}, err
 		}
@@ -112,7 +113,7 @@ func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 		if i < 0 || !strings.Contains(o.Trace, bug.Sign) {
 			continue
 		}
-		broken, err := h.unplanted(ctx, seed)
+		broken, err := h.unplanted(ctx, schedule)
 		if err != nil || len(broken) == 0 {
 			return catch{o.Violations[i], seed}, err
 		}
@@ -121,9 +122,9 @@ func (h hunt) find(ctx context.Context, bug plant.Bug) (catch, error) {
 	return catch{}, nil
 }
 
-func (h hunt) unplanted(ctx context.Context, seed uint64) ([]check.Violation, error) {
+func (h hunt) unplanted(ctx context.Context, s chaos.Schedule) ([]check.Violation, error) {
 	p := h.newPlayer("")
 	defer p.close()
-	o, err := p.play(ctx, chaos.Random(seed))
+	o, err := p.play(ctx, s)
 	return o.Violations, err
 }

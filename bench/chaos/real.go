@@ -6,12 +6,13 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/chaos/processes"
 )
 
-const release1Variable = "LOCKSTEP_CHAOS_RELEASE_1"
+const earlierVariable = "LOCKSTEP_CHAOS_EARLIER" // the programs of earlier releases, as a list of paths
 
 // prepareReal builds the programs and returns the environment that has a worker run them.
 func prepareReal() (env []string, remove func() error, err error) {
@@ -30,11 +31,13 @@ func prepareReal() (env []string, remove func() error, err error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, remove())
 	}
-	return []string{realVariable + "=" + p.Current, release1Variable + "=" + p.Release1, "TMPDIR=" + dir, "GOMAXPROCS=", "GODEBUG="}, remove, nil
+	earlier := earlierVariable + "=" + strings.Join(p.Earlier, ":")
+	return []string{realVariable + "=" + p.Current, earlier, "TMPDIR=" + dir, "GOMAXPROCS=", "GODEBUG="}, remove, nil
 }
 
 func playReal(s chaos.Schedule, trace io.Writer) chaos.Result {
-	result, err := processes.Run(processes.Programs{Current: os.Getenv(realVariable), Release1: os.Getenv(release1Variable)}, s, trace)
+	p := processes.Programs{Current: os.Getenv(realVariable), Earlier: strings.Split(os.Getenv(earlierVariable), ":")}
+	result, err := processes.Run(p, s, trace)
 	if err != nil {
 		panic("the world failed, and not the cluster: " + err.Error())
 	}

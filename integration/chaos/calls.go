@@ -73,6 +73,11 @@ func outcome(err error) check.Outcome {
 	return check.Failed
 }
 
+// final reports whether a call succeeded, or was refused for a reason that waiting does not change.
+func final(err error) bool {
+	return err == nil || outcome(err) == check.Refused || codeOf(err) == kms.CodeInvalidState
+}
+
 // onlyToKnownCallers are the failures that cannot come before authentication.
 var onlyToKnownCallers = []kms.Code{kms.CodeOutcomeUnknown, kms.CodeNoQuorum, kms.CodeConflict, kms.CodeLimitExceeded}
 
@@ -133,7 +138,7 @@ func (r *run) insist(ctx context.Context, rng *mathrand.Rand, attempts int, op *
 		meta, err := r.call(n, func(o ...client.Option) error { return f(ctx, r.users.root.at(n), o...) }, key, wait)
 		op.Node, op.Outcome = n.name, outcome(err)
 		open = open || op.Outcome == check.Unknown
-		if attempts--; err != nil && op.Outcome != check.Refused && attempts > 0 && transport.Pause(ctx, 2*look) {
+		if attempts--; !final(err) && attempts > 0 && transport.Pause(ctx, 2*look) {
 			continue
 		}
 		if err != nil && open { // an earlier attempt may still be on its way

@@ -11,7 +11,7 @@ import (
 // action is what a step does to a node, or through it.
 type action func(r *run, n *node, amount int) error
 
-// actions are all that a schedule can name.
+// actions are all that a schedule can name. Those of the careless operator are added from the table slips.
 var actions = map[string]action{
 	"find-leader": findLeader, // numbers the nodes anew: it is 1
 	"mend":        func(r *run, _ *node, _ int) error { return r.mend() },
@@ -53,6 +53,12 @@ var actions = map[string]action{
 	"remove": remove, "demote": demote, "replace": replace, "replica": addReplica,
 	"upgrade": upgrade, "downgrade": downgrade, "take-level": takeLevel,
 	"backup": saveBackup, "restore": rollBack, "lose-all": loseAll, "lose-majority": loseMajority,
+	"copy": copyDirectory, "release": release, "merge": merge(noSlip),
+
+	"new-key": newOwnedKey, "rotate-key": onOwnedKey((*run).rotateKey),
+	"delete-key": onOwnedKey((*run).deleteKey), "cancel-deletion": onOwnedKey((*run).cancelDeletion),
+
+	"days": daysPass, "days-off": daysOff, "clocks-jump": jumpClocks, "clocks-repair": repairClocks,
 }
 
 func findLeader(r *run, _ *node, _ int) error {
@@ -145,7 +151,7 @@ func (r *run) spend(n *node) bool {
 	if r.spent[n] {
 		others--
 	}
-	if others >= r.schedule.Nodes/2 || !r.levelTaken() {
+	if others >= r.schedule.Nodes/2 || !r.levelTaken(2) {
 		return false
 	}
 	r.spent[n] = true
@@ -158,7 +164,7 @@ func (r *run) damage(n *node, change func() error) error {
 		return errSkip
 	}
 	n.off = true
-	if err := errors.Join(n.Disk(DiskWell), r.halt(Kill, n)); err != nil {
+	if err := errors.Join(n.Disk(DiskWell), r.halt(Kill, n), r.rescue(n)); err != nil {
 		return err
 	}
 	return change()
@@ -169,7 +175,8 @@ func empty(r *run, n *node, _ int) error {
 }
 
 func takeImage(r *run, n *node, _ int) (err error) {
-	if len(r.spent) > r.schedule.Nodes/2 || !r.levelTaken() { // the image of a recovered node would be a cluster of its own
+	// The image of a recovered node would be a cluster of its own.
+	if len(r.spent) > r.schedule.Nodes/2 || !r.levelTaken(2) {
 		return errSkip
 	}
 	n.image, err = n.Image()

@@ -11,9 +11,16 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
+// touch makes a change that is no part of the history.
+func (u *users) touch(ctx context.Context, n *node) error {
+	q := &kms.UpdateKeyDescriptionRequest{KeyID: u.probe, Description: u.unique()}
+	_, err := u.root.at(n).UpdateKeyDescription(ctx, q)
+	return err
+}
+
 // reachAll makes a change and has every member confirm that it is up to date.
 func (u *users) reachAll(ctx context.Context) error {
-	_, err := u.root.at(u.seats[0]).UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionRequest{KeyID: u.probe, Description: u.unique()})
+	err := u.touch(ctx, u.seats[0])
 	for _, n := range u.members() {
 		if err == nil {
 			_, err = u.root.at(n).DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: u.probe})
@@ -106,24 +113,33 @@ func (u *users) countKeys(ctx context.Context, n *node) error {
 }
 
 func (u *users) decryptAll(ctx context.Context, n *node) error {
-	for some := range slices.Chunk(u.ciphertexts, 100) {
+	verdicts, err := u.decryptEach(ctx, n, u.ciphertexts)
+	for _, d := range verdicts {
+		u.decrypted(d)
+	}
+	return err
+}
+
+// decryptEach returns a node's verdicts, up to the first ciphertext for which it has none now.
+func (u *users) decryptEach(ctx context.Context, n *node, all []ciphertext) (verdicts []check.Decryption, _ error) {
+	for some := range slices.Chunk(all, 100) {
 		var q kms.DecryptBatchRequest
 		for _, c := range some {
 			q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: c.blob})
 		}
 		var a *kms.BatchAnswer
 		if _, err := u.call(n, func(o ...client.Option) (err error) { a, err = u.root.at(n).DecryptBatch(ctx, &q, o...); return err }); err != nil {
-			return err
+			return verdicts, err
 		}
 		for i, c := range some {
 			var refusal error
 			if e := a.Results[i].Error; e != nil {
-				if refusal = kms.Errorf(e.Code, "%s", e.Message); outcome(refusal) != check.Refused {
-					return refusal
+				if refusal = kms.Errorf(e.Code, "%s", e.Message); !final(refusal) {
+					return verdicts, refusal
 				}
 			}
-			u.decrypted(n, c, a.Results[i].Plaintext, refusal)
+			verdicts = append(verdicts, u.verdict(n, c, a.Results[i].Plaintext, refusal))
 		}
 	}
-	return nil
+	return verdicts, nil
 }

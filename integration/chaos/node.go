@@ -34,11 +34,13 @@ type node struct {
 	member atomic.Bool                   // it belongs in the cluster
 	health atomic.Pointer[client.Health] // as last seen; nil if it did not answer
 
+	removals, demotions atomic.Int32 // calls that may have taken effect
+
 	// The director's own.
 	replica  bool
 	leaving  bool // it is removed once its successor votes
 	off      bool // the schedule keeps it down
-	old      bool // runs release 1
+	old      bool // runs the schedule's earlier release
 	upgraded bool // has run this release
 	ending   Ending
 	started  time.Duration
@@ -49,6 +51,7 @@ type node struct {
 	advice   *advice
 	advised  time.Duration // since when it gives that advice
 	trail    check.Trail
+	saved    []string // patterns for the files in which it has saved a state before a restore
 }
 
 func (n *node) data() string { return filepath.Join(n.Dir(), DataDir) }
@@ -79,7 +82,7 @@ func (r *run) install() (err error) {
 		"raft-snapshot-threshold": pick(r.rng, "8", "30", "50000"), "raft-trailing-logs": pick(r.rng, "4", "20"),
 		"raft-snapshot-interval": "1s", "raft-checkpoint-interval": "4s",
 	}
-	if r.schedule.Release == 1 {
+	if r.schedule.Release < ThisRelease {
 		r.history.Upgraded = math.MaxInt64
 	}
 	for i := range r.schedule.Machines() {
@@ -91,20 +94,24 @@ func (r *run) install() (err error) {
 	if err := errors.Join(r.tend(), r.until("init", r.init)); err != nil {
 		return err
 	}
-	for _, n := range r.nodes {
-		r.watchers.do(func(ctx context.Context) { r.watch(ctx, n) })
-	}
+	r.startWatching()
 	if err := r.until("unsealing", r.allServe); err != nil {
 		return err
 	}
 	return r.users.prepare()
 }
 
+func (r *run) startWatching() {
+	for _, n := range r.nodes {
+		r.watchers.do(func(ctx context.Context) { r.watch(ctx, n) })
+	}
+}
+
 func (r *run) addNode(i int, ca *transport.CA) error {
 	n := &node{Machine: r.world.Machine(i), index: i, name: fmt.Sprint("node-", string(rune('a'+i)))}
 	n.api, n.peer = n.Addrs()
 	n.member.Store(i < r.schedule.Nodes)
-	n.old = n.member.Load() && r.schedule.Release == 1
+	n.old = n.member.Load() && r.schedule.Release < ThisRelease
 	n.stranger = r.connect(n, "", "")
 	r.nodes = append(r.nodes, n)
 	host, _, _ := net.SplitHostPort(n.peer)
@@ -122,7 +129,7 @@ func (r *run) certificate(n *node) (cert, key string) {
 func (r *run) init(ctx context.Context) error {
 	if h, err := r.nodes[0].stranger.Health(ctx); err != nil || h.LeaderName == "" {
 		return errors.Join(errors.New("no leader"), err)
-	} else if r.schedule.Release > 1 && (h.Level == nil || h.Level.Taken < 2) {
+	} else if r.schedule.Release > 1 && (h.Level == nil || int(h.Level.Taken) < r.schedule.Release) {
 		return errors.New("no level") // after init it takes the soak time, in which the steps that need it would be skipped
 	}
 	a, err := r.nodes[0].stranger.Init(ctx, client.InitRequest{Shares: 3, Threshold: 2, InitToken: initToken, Again: true})
@@ -156,7 +163,7 @@ func (r *run) flags(n *node) map[string]string {
 	} else {
 		f["dev"] = "true"
 	}
-	if !n.old {
+	if r.release(n) > 1 {
 		f["replica"], f["level-soak"], f["stop-delay"], f["console"] = fmt.Sprint(n.replica), "3s", "0s", "false"
 	}
 	return f
@@ -169,7 +176,14 @@ func (r *run) start(n *node) error {
 		r.note(func(h *check.History) { h.Upgraded = min(h.Upgraded, n.started) })
 	}
 	r.say("%s starts", n.name)
-	return n.Start(r.flags(n), n.old)
+	return n.Start(r.flags(n), r.release(n))
+}
+
+func (r *run) release(n *node) int {
+	if n.old {
+		return r.schedule.Release
+	}
+	return ThisRelease
 }
 
 // finish begins to end a node.

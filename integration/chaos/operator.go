@@ -1,16 +1,12 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -79,7 +75,7 @@ func remove(r *run, n *node, _ int) error {
 		return errSkip
 	}
 	return r.order("remove", func(ctx context.Context, c *client.Client) error {
-		return c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.name})
+		return removeMember(ctx, c, n)
 	})
 }
 
@@ -88,7 +84,7 @@ func demote(r *run, n *node, _ int) error {
 		return errSkip
 	}
 	return r.order("demote", func(ctx context.Context, c *client.Client) error {
-		return c.DemoteMember(ctx, &kms.MemberRequest{Name: n.name})
+		return demoteMember(ctx, c, n)
 	})
 }
 
@@ -107,7 +103,7 @@ func replace(r *run, n *node, _ int) error {
 }
 
 func addReplica(r *run, _ *node, _ int) error {
-	if r.spare().used() || !r.levelTaken() {
+	if r.spare().used() || !r.levelTaken(2) {
 		return errSkip
 	}
 	r.spare().replica = true
@@ -127,7 +123,7 @@ func upgrade(r *run, n *node, _ int) error {
 }
 
 func downgrade(r *run, n *node, _ int) error {
-	if n.old || r.levelTaken() {
+	if n.old || r.schedule.Release == ThisRelease || r.levelTaken(r.schedule.Release+1) {
 		return errSkip
 	}
 	return r.setRelease(n, true)
@@ -194,108 +190,4 @@ func rekey(r *run, n *node, _ int) error {
 			return err
 		})
 	})
-}
-
-func saveBackup(r *run, n *node, _ int) error {
-	return r.alone("backup", func(ctx context.Context) error {
-		return r.once(n, &check.Op{Verb: check.Backup}, func(o ...client.Option) error {
-			f, err := r.save(ctx, n, o...)
-			if err == nil {
-				r.note(func(*check.History) { r.backup = f })
-			}
-			return err
-		})
-	})
-}
-
-// save fetches a backup, which also tells the digest of the node's state.
-func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*backup.File, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var content bytes.Buffer
-	if err := r.users.root.at(n).SaveSnapshot(ctx, &content, o...); err != nil {
-		return nil, err
-	}
-	f, err := backup.Open(bytes.NewReader(content.Bytes()), int64(content.Len()))
-	if err == nil {
-		state := check.State{Node: n.name, Epoch: f.Manifest.Epoch, Index: f.Manifest.Index, Digest: f.Manifest.Digest}
-		r.note(func(h *check.History) { h.States = append(h.States, state) })
-	}
-	return f, err
-}
-
-// rollBack restores the last backup into the running cluster: first amid the faults that there are, and if that fails without them.
-func rollBack(r *run, n *node, _ int) error {
-	return r.restoring(func(f *backup.File) error {
-		if r.restore(context.Background(), n, f) == nil {
-			return r.pass(time.Second)
-		}
-		if err := r.mend(); err != nil {
-			return err
-		}
-		return r.until("restoring", func(ctx context.Context) error { return r.restore(ctx, r.seats[0], f) })
-	})
-}
-
-// loseAll empties every disk, and follows docs/operations/restore.md.
-func loseAll(r *run, n *node, _ int) error {
-	return r.restoring(func(f *backup.File) error {
-		if err := errors.Join(r.repair(), r.halt(Kill, r.members()...), r.wipe(r.members())); err != nil {
-			return err
-		}
-		return r.until("restoring", func(ctx context.Context) error { return r.restore(ctx, n, f) })
-	})
-}
-
-// restoring sends the users away while a backup is restored: a retry of theirs would rightly be applied a second time.
-func (r *run) restoring(restore func(*backup.File) error) error {
-	r.operator.stop()
-	if r.backup == nil || !r.levelTaken() {
-		return errSkip
-	}
-	r.users.stop()
-	op := check.Op{Verb: check.Restore, Outcome: check.Done, Begin: r.now()}
-	err := restore(r.backup)
-	if err == nil {
-		err = r.mend()
-	}
-	if r.record(&op); err != nil {
-		return err
-	}
-	defer r.users.start()
-	return r.until("releasing", func(ctx context.Context) error {
-		return errors.Join(r.users.root.at(r.seats[0]).ReleaseRestored(ctx), r.users.setBound(ctx, r.rng, r.users.bound, true))
-	})
-}
-
-func (r *run) restore(ctx context.Context, n *node, f *backup.File) (err error) {
-	defer func() { r.say("operator: restore: %v", err) }()
-	c, stage := r.users.root.at(n), fmt.Sprintf("%032x", r.rng.Uint64())
-	state, err := io.ReadAll(f.Snapshot())
-	if err != nil {
-		return err
-	}
-	_ = c.RekeyCancel(ctx) // if one is under way
-	if err := c.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: stage, Data: state, InitToken: initToken}); err != nil {
-		return err
-	}
-	_, err = r.withShares(func(shares []kms.SensitiveString) error {
-		_, err := c.RestoreSnapshot(ctx, &ceremony.RestoreSnapshotRequest{Stage: stage, Parts: 1, Proof: f.Proof, KeyShares: shares, Revive: true, InitToken: initToken})
-		return err
-	})
-	return err
-}
-
-// loseMajority empties all disks but one, at a moment when that one has everything. So the recovery may lose nothing.
-func loseMajority(r *run, n *node, _ int) error {
-	if !r.levelTaken() {
-		return errSkip
-	}
-	r.users.stop()
-	if err := r.mend(); err != nil {
-		return err
-	}
-	defer r.users.start()
-	others := slices.DeleteFunc(r.members(), func(m *node) bool { return m == n })
-	return errors.Join(r.halt(Kill, others...), r.wipe(others))
 }

@@ -8,16 +8,20 @@ import (
 )
 
 // Random makes the schedule of a seed. Faults that are drawn one by one rarely line up to anything dangerous, so it draws stories, each
-// of them an ordinary mishap or chore, and lets up to four of them happen at the same time.
+// of them an ordinary mishap or chore, and lets up to four of them happen at the same time. Every fifth seed has the
+// careless operator.
 func Random(seed uint64) Schedule {
-	s := Schedule{Seed: seed, Nodes: 3, Release: 2}
+	if seed%5 == 0 {
+		return Careless(seed)
+	}
+	s := Schedule{Seed: seed, Nodes: 3, Release: ThisRelease}
 	a := &author{Rand: rand.New(rand.NewPCG(seed, 0))}
 	if a.IntN(5) == 0 {
 		s.Nodes = 5
 	}
 	a.nodes = s.Nodes
 	if a.IntN(10) == 0 {
-		s.Release = 1
+		s.Release = earlierRelease(seed)
 		a.together(a.upgrade, a.mishap)
 	} else {
 		a.together(a.stories()...)
@@ -25,6 +29,13 @@ func Random(seed uint64) Schedule {
 	if a.IntN(4) == 0 {
 		a.together(a.stories()...)
 	}
+	return a.finish(s)
+}
+
+func earlierRelease(seed uint64) int { return 1 + newRand(seed, 6).IntN(ThisRelease-1) }
+
+// finish puts the steps into a schedule, each with the pause before it.
+func (a *author) finish(s Schedule) Schedule {
 	s.Steps = a.steps
 	for i := len(s.Steps) - 1; i > 0; i-- {
 		s.Steps[i].After -= s.Steps[i-1].After

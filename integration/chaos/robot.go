@@ -70,6 +70,9 @@ func (r *run) tend() error {
 }
 
 func (r *run) heed(n *node, says string, after time.Duration) error {
+	if strings.Contains(says, "node "+n.name+" was removed;") && n.removals.Load() == 0 {
+		r.misreport("no call to remove %s can have taken effect, and it says: %s", n.name, says)
+	}
 	for _, a := range advices {
 		match := a.words.FindStringSubmatch(says)
 		if match == nil {
@@ -95,7 +98,7 @@ func moveAway(r *run, n *node, _ []string) error {
 	if !r.spent[n] {
 		return fmt.Errorf("%s wants its directory moved away, although nobody has damaged it%s", n.name, r.describe())
 	}
-	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n), os.RemoveAll(n.data()))
+	return errors.Join(n.Disk(DiskWell), r.halt(Stop, n), r.rescue(n), os.RemoveAll(n.data()))
 }
 
 func allow(r *run, n *node, match []string) error {
@@ -142,7 +145,7 @@ func (r *run) wipe(nodes []*node) (err error) {
 		r.spent[n], n.image = true, nil
 	}
 	for _, n := range nodes {
-		err = errors.Join(err, os.RemoveAll(n.data()))
+		err = errors.Join(err, r.rescue(n), os.RemoveAll(n.data()))
 	}
 	return err
 }
@@ -161,7 +164,10 @@ func (r *run) watch(ctx context.Context, n *node) {
 			r.say("%s is %s; %s", n.name, cmp.Or(h.Reason, "well"), h.Warning)
 		}
 		r.note(func(history *check.History) {
-			if h.Level != nil && h.Level.Taken > 1 && history.LevelTaken == 0 {
+			if h.Level != nil {
+				r.level = max(r.level, int(h.Level.Taken))
+			}
+			if r.level > r.schedule.Release && history.LevelTaken == 0 {
 				history.LevelTaken = r.now()
 			}
 			if h.Reason == "digest_split" || strings.Contains(h.Warning, "differs from the majority's") {
@@ -177,8 +183,8 @@ func (r *run) watch(ctx context.Context, n *node) {
 	}
 }
 
-func (r *run) levelTaken() (taken bool) {
-	r.note(func(h *check.History) { taken = h.LevelTaken != 0 })
+func (r *run) levelTaken(level int) (taken bool) {
+	r.note(func(*check.History) { taken = r.level >= level })
 	return taken
 }
 
@@ -188,7 +194,7 @@ func (r *run) mend() error {
 	if err := errors.Join(r.repair(), r.tend()); err != nil {
 		return err
 	}
-	if err := r.until("coming back", r.whole); err != nil {
+	if err := r.until("coming back", r.asRoot(r.whole)); err != nil {
 		return err
 	}
 	r.say("the cluster is whole")
@@ -244,6 +250,9 @@ func (r *run) allVote(ctx context.Context) error {
 		case i < 0:
 			return fmt.Errorf("%s is no member", n.name)
 		case a.Members[i].Demoted:
+			if n.demotions.Load() == 0 {
+				r.misreport("no call to demote %s can have taken effect, and it is demoted", n.name)
+			}
 			r.count("advice promote")
 			return errors.Join(fmt.Errorf("%s is demoted", n.name), c.PromoteMember(ctx, &kms.MemberRequest{Name: n.name}))
 		case !a.Members[i].Healthy || a.Members[i].Voter == n.replica:
@@ -251,7 +260,7 @@ func (r *run) allVote(ctx context.Context) error {
 		}
 	}
 	if n := r.spare(); n.leaving && n.member.Load() {
-		if err := c.RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.name}); err != nil {
+		if err := removeMember(ctx, c, n); err != nil {
 			return err
 		}
 		n.member.Store(false)

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -47,12 +46,21 @@ type run struct {
 	seats []*node        // by the numbers in steps
 	spent map[*node]bool // nodes that lost their data or their vote since the cluster was last seen whole; all, after a disaster
 	links map[[2]int]Link
+	past  past
+	owned []*ownedKey
+
+	skipped      time.Duration // days that have passed without being played
+	slept        time.Duration // with all nodes down
+	shift        time.Duration // of all wall clocks against the calendar
+	rootReplaced bool          // the root's access key was, or may have been
+	paused       bool          // users and operators are away
 
 	mu      sync.Mutex
 	history check.History           // guarded by mu
 	counts  map[string]int          // guarded by mu
 	shares  [][]kms.SensitiveString // guarded by mu: every set that was handed out
-	backup  *backup.File            // guarded by mu: the last one
+	backups []*savedBackup          // guarded by mu
+	level   int                     // guarded by mu: the highest that a node has shown
 }
 
 // Run plays a schedule and judges it. trace, if not nil, gets a line for everything that happens.
@@ -62,7 +70,7 @@ func Run(w World, s Schedule, trace io.Writer) Result {
 	r.history.Trails = map[string]check.Trail{}
 	r.users.run = r
 	err := r.play()
-	length := r.now()
+	length := r.now() - r.slept
 	if err = errors.Join(err, r.end()); err != nil {
 		r.history.Stuck = err.Error()
 	}
@@ -93,7 +101,10 @@ func (r *run) play() error {
 		return err
 	}
 	r.users.stop()
-	return r.until("the last look", r.users.lastLook)
+	if err := r.until("the last look", r.users.lastLook); err != nil {
+		return err
+	}
+	return r.salvage()
 }
 
 // errSkip is for a step that makes no sense now, or that would go beyond what the cluster promises to survive.

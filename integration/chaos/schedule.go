@@ -5,20 +5,25 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
 )
 
 // Schedule is what happens to a cluster. It is data, so that one that fails can be shortened and kept. As text it is a head and a line for
 // each step, with "#" before comments:
 //
-//	seed 16 nodes 3 release 2
+//	seed 16 nodes 3 release 3
 //	1.2s kill 3
 //	40ms delay 1 200
 type Schedule struct {
 	Seed    uint64 // of the configuration, the users, and what is random in the world
 	Nodes   int
-	Release int // that the nodes begin with: 1, or 2 for this one
+	Release int // that the nodes begin with: from 1 to ThisRelease
 	Steps   []Step
 }
+
+// ThisRelease is the number of the release that is being built. Release N knows the levels up to N.
+const ThisRelease = int(fsm.NewestLevel)
 
 // Step is one of the actions.
 type Step struct {
@@ -54,7 +59,11 @@ func Parse(text string) (s Schedule, err error) {
 		case len(words) == 0:
 		case s.Nodes == 0:
 			if _, err := fmt.Sscanf(strings.Join(words, " "), head, &s.Seed, &s.Nodes, &s.Release); err != nil || s.Nodes != 3 && s.Nodes != 5 {
-				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3 release 2', with 3 or 5 nodes", i+1)
+				return s, fmt.Errorf("line %d: a schedule begins like 'seed 1 nodes 3 release 3', "+
+					"with 3 or 5 nodes", i+1)
+			}
+			if s.Release < 1 || s.Release > ThisRelease {
+				return s, fmt.Errorf("line %d: the releases are 1 to %d", i+1, ThisRelease)
 			}
 		default:
 			step, err := parseStep(words, s.Machines())

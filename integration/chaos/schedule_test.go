@@ -9,7 +9,7 @@ import (
 
 func TestRandomSchedulesRepeatAndUseEveryAction(t *testing.T) {
 	used := map[string]bool{}
-	for seed := range uint64(500) {
+	for seed := range uint64(3000) {
 		s, err := Parse(Random(seed).String())
 		if err != nil || !reflect.DeepEqual(s, Random(seed)) {
 			t.Fatalf("%v\nbecame\n%v\n%v", Random(seed), s, err)
@@ -25,10 +25,25 @@ func TestRandomSchedulesRepeatAndUseEveryAction(t *testing.T) {
 	}
 }
 
+func TestEveryCarelessScheduleHasASlip(t *testing.T) {
+	isSlip := map[string]bool{}
+	for _, row := range slips {
+		for _, how := range row.kinds {
+			isSlip[row.ceremony+"-"+string(how)] = true
+		}
+	}
+	for seed := range uint64(1000) {
+		if s := Careless(seed); !slices.ContainsFunc(s.Steps, func(s Step) bool { return isSlip[s.Action] }) {
+			t.Fatalf("the operator does not slip in\n%v", s)
+		}
+	}
+}
+
 func TestParseNamesWhatIsWrong(t *testing.T) {
 	const head = "\ufeffseed 1 nodes 3 release 2 # why\r\n"
 	for text, want := range map[string]string{
-		"": "empty", "seed 1 nodes 4 release 2": "3 or 5", head + "kill": "line 2: a step is", head + "1s burn 1": `"burn"`, head + "1s kill 5": "no node 5",
+		"": "empty", "seed 1 nodes 4 release 2": "3 or 5", "seed 1 nodes 3 release 0": "the releases are",
+		head + "kill": "line 2: a step is", head + "1s burn 1": `"burn"`, head + "1s kill 5": "no node 5",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)

@@ -32,6 +32,7 @@ type users struct {
 
 type ciphertext struct {
 	blob, plaintext []byte
+	key             string
 	made            time.Duration
 	byRoot          bool // so under a key that is never disabled
 	lasting         bool // under one that was made at the outset and is never rotated
@@ -204,7 +205,7 @@ func (u *users) read(ctx context.Context, n *node, op check.Op) error {
 
 // encrypt goes through either door, and keeps the ciphertext.
 func (u *users) encrypt(ctx context.Context, rng *rand.Rand, n *node, who *identity, key string) (err error) {
-	c := ciphertext{plaintext: []byte(u.unique()), lasting: key == u.probe || who != u.root}
+	c := ciphertext{key: key, plaintext: []byte(u.unique()), lasting: key == u.probe || who != u.root}
 	if rng.IntN(4) == 0 {
 		var a AWSMessage
 		a, err = u.callAWS(ctx, n, who, "Encrypt", AWSMessage{KeyID: key, Plaintext: c.plaintext})
@@ -249,15 +250,19 @@ func (u *users) decrypt(ctx context.Context, rng *rand.Rand, n *node) {
 		})
 	}
 	if err == nil || outcome(err) == check.Refused {
-		u.decrypted(n, c, got.Plaintext, err)
+		u.decrypted(u.verdict(n, c, got.Plaintext, err))
 	}
 }
 
-func (u *users) decrypted(n *node, c ciphertext, got []byte, refusal error) {
-	d := check.Decryption{Made: c.made, At: u.now(), Node: n.name, Lasting: c.lasting}
+func (r *run) verdict(n *node, c ciphertext, got []byte, refusal error) check.Decryption {
+	d := check.Decryption{Made: c.made, At: r.now(), Node: n.name, Key: c.key, Lasting: c.lasting}
 	if !bytes.Equal(got, c.plaintext) {
 		d.Wrong = fmt.Sprintf("%q, %v", got, refusal)
 	}
+	return d
+}
+
+func (u *users) decrypted(d check.Decryption) {
 	u.note(func(h *check.History) {
 		h.Decryptions = append(h.Decryptions, d)
 		u.counts["call decryption-checked"]++

@@ -20,6 +20,14 @@ type World interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
+// Simulation is a World that has power over time, and over commands that work on the files of a stopped node.
+type Simulation interface {
+	// Skip moves all clocks of all machines ahead, those that count from boot too, as if that time had passed.
+	Skip(d time.Duration)
+	// Interrupt runs a command on a machine whose node is down, and cuts the power at the command's nth fsync.
+	Interrupt(machine, nth int, command func() error) error
+}
+
 // Link is one direction between two machines. The zero value is a good one.
 type Link struct {
 	Cut   bool          // nothing arrives
@@ -35,8 +43,8 @@ type Machine interface {
 	// Addrs returns the URL of the API, https unless it is on loopback, and host:port for the other nodes.
 	Addrs() (api, peer string)
 
-	// Start starts the node with these flags of 'lockstep server', as release 1 if old. It does not wait for the outcome.
-	Start(flags map[string]string, old bool) error
+	// Start starts the node with these flags of 'lockstep server', as that release. It does not wait for the outcome.
+	Start(flags map[string]string, release int) error
 	// Down reports whether the process is gone and has let go of its files. If it ended by itself, why is what it said last.
 	Down() (down bool, why string)
 	// Panic returns the first line in the logs of the machine's nodes that TellsOfPanic, or "". A node survives some panics.

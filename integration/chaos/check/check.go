@@ -14,6 +14,7 @@ type Rule string
 const (
 	Durable      Rule = "durable"      // no acknowledged write is lost
 	Decrypts     Rule = "decrypts"     // every ciphertext decrypts while its key lives
+	Kept         Rule = "kept"         // no slip and no wrong clock destroys a key
 	Linearizable Rule = "linearizable" // reads and changes have one order, which agrees with time
 	Revocation   Rule = "revocation"   // nothing revoked is used past the bound, or after wait=all
 	Audited      Rule = "audited"      // each answered call has its record, or is counted in one
@@ -36,7 +37,8 @@ func (h *History) Check() []Violation {
 	return slices.DeleteFunc([]Violation{
 		{Durable, lost},
 		{Decrypts, h.undecrypted()},
-		{Linearizable, disordered},
+		{Kept, h.destroyed()},
+		{Linearizable, cmp.Or(disordered, h.Misreport)},
 		{Revocation, h.usedTooLate()},
 		{Audited, h.unrecorded()},
 		{Agreement, h.disagreement()},
@@ -56,12 +58,12 @@ func (h *History) undecrypted() string {
 
 // rolledBack reports whether, by now, a restore has undone what happened then.
 func (h *History) rolledBack(then, now time.Duration) bool {
-	var saved time.Duration
+	saved := map[string]time.Duration{}
 	for _, o := range h.Ops { // one operator does both, so they are in order
 		switch {
 		case o.Verb == Backup && o.Outcome == Done:
-			saved = o.Begin
-		case o.Verb == Restore && saved <= then && then <= o.End && o.Begin <= now:
+			saved[o.Value] = o.Begin
+		case o.Verb == Restore && saved[o.Value] <= then && then <= o.End && o.Begin <= now:
 			return true
 		}
 	}

@@ -54,6 +54,14 @@ func TestOperations(t *testing.T) {
 		"1 write a; 2 backup; 3 write b; 4 restore; 5 read a":                        "",
 		"1 write a; 2 backup; 3 write b; 4 restore; 5 read b":                        Linearizable,
 
+		"1 write a; 2 backup A; 3 write b; 4 backup B; 5 restore A; 6 read a; 7 restore B; 8 read b": "",
+		"1 write a; 2 backup A; 3 write b; 4 backup B; 5 restore A; 6 read b":                        Linearizable,
+		"1 backup; 2 add; 3 restore; 4 add; 5 merge; 6 read 2":                                       "",
+		"1 backup; 2 add; 3 restore; 4 add; 6 read 2":                                                Linearizable,
+		"1 backup; 2 add; 3 restore; 4 add; 5 merge; 6 read 3":                                       Linearizable,
+		"1 backup; 2 add; 3 restore; 4 add; 5 merge; 6 read":                                         Linearizable,
+		"1 backup; 2 write b; 3 restore; 4 merge; 5 read b":                                          Linearizable,
+
 		granted + "3 write; 4.9 use":                                       "",
 		granted + "3 write; 5.1 use":                                       Revocation,
 		granted + "3 write all; 3.1 use":                                   Revocation,
@@ -87,6 +95,7 @@ func TestOtherRules(t *testing.T) {
 	judge(t, "one index", History{States: []State{{Index: 1}, {Index: 1, Digest: [32]byte{1}}}}, Agreement)
 	judge(t, "two indexes", History{States: []State{{Index: 1}, {Index: 2, Digest: [32]byte{1}}}}, "")
 	judge(t, "early level", History{LevelTaken: s, Upgraded: 2 * s}, Level)
+	judge(t, "misreported", History{Misreport: "it failed, and took place"}, Linearizable)
 	judge(t, "stuck", History{Stuck: "no leader"}, Recovers)
 	judge(t, "internal", History{Internal: "it blames itself"}, Recovers)
 }
@@ -109,5 +118,30 @@ func TestACrashExcusesOnlyTheLastCounts(t *testing.T) {
 			Answers: []Answer{{RequestID: "1", Begin: 2 * s, End: 2 * s, Stranger: true}, {RequestID: "2", Begin: c.recorded, End: c.recorded}},
 			Trails:  map[string]Trail{"": {Recorded: map[string]bool{"2": true}, Crashes: c.crashes}},
 		}, c.want)
+	}
+}
+
+func TestWhatExcusesALostKey(t *testing.T) {
+	const s, day = time.Second, 24 * time.Hour
+	cancelled := Deletion{"k", Cancelled, 2 * s}
+	asked, waited := Deletion{"k", Scheduled, s}, []time.Duration{8 * day}
+	for name, c := range map[string]struct {
+		History
+		want Rule
+	}{
+		"nothing":            {History{}, Kept},
+		"a restore":          {History{Ops: ops("1 backup; 4 restore")}, Kept},
+		"only asked for":     {History{Deletions: []Deletion{asked}}, Kept},
+		"waited out":         {History{Deletions: []Deletion{asked}, Waits: waited}, ""},
+		"waited too little":  {History{Deletions: []Deletion{asked}, Waits: []time.Duration{6 * day}}, Kept},
+		"cancelled in time":  {History{Deletions: []Deletion{asked, cancelled}, Waits: waited}, Kept},
+		"asked for again":    {History{Deletions: []Deletion{asked, cancelled, asked}, Waits: waited}, ""},
+		"another key":        {History{Deletions: []Deletion{{"j", Scheduled, s}, {"j", Agreed, s}}, Waits: waited}, Kept},
+		"agreed by name":     {History{Deletions: []Deletion{asked, {"k", Agreed, 2 * s}}}, ""},
+		"on no backup":       {History{Disasters: []Disaster{{s, 4 * s}}}, ""},
+		"on the last backup": {History{Disasters: []Disaster{{3 * s, 4 * s}}}, Kept},
+	} {
+		c.Salvaged = []Decryption{{Key: "k", Made: 2 * s, At: 9 * day, Wrong: "no such key"}}
+		judge(t, name, c.History, c.want)
 	}
 }

@@ -16,8 +16,15 @@ type History struct {
 	States      []State
 	Disagreed   []string // what nodes said when they found that their states differ
 
+	Deletions []Deletion      // what people asked for, in order
+	Waits     []time.Duration // the calendar time after each stretch of days through which the cluster ran
+	Disasters []Disaster
+	Salvaged  []Decryption // verdicts at the very end, when all advice has been followed
+
 	Upgraded   time.Duration // when the last member first ran the new release
 	LevelTaken time.Duration // when a node first showed the new level; 0: none did
+
+	Misreport string // a ceremony whose answer contradicts what took place, or ""
 
 	Internal string // an answer or a log line in which a node blames itself, as after a panic, or ""
 	Stuck    string // why the cluster did not come back after all faults had ended, or ""
@@ -54,8 +61,9 @@ const (
 	Change  Verb = "change"  // likewise, and is refused if it does not
 	Add     Verb = "add"     // counts one more; "" is 0
 	Use     Verb = "use"     // cryptography that needs the object, a right, to be Granted; a node may be behind by the Bound
-	Backup  Verb = "backup"  // of all objects
-	Restore Verb = "restore" // of the last backup
+	Backup  Verb = "backup"  // of all objects; Value names it
+	Restore Verb = "restore" // of the backup that Value names
+	Merge   Verb = "merge"   // may bring back what was counted in another history, and changes nothing else
 )
 
 // The values of a right.
@@ -82,6 +90,7 @@ const (
 type Decryption struct {
 	Made, At time.Duration
 	Node     string
+	Key      string
 	Lasting  bool   // its key version is older than every backup
 	Wrong    string // what came in place of the plaintext, or ""
 }

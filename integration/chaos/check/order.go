@@ -14,7 +14,12 @@ import (
 )
 
 // object is the sequential model of one object. Linearizability is local, so objects are checked one by one.
-type object struct{ value, saved string }
+type object struct {
+	value  string
+	saved  string // a line "NAME=VALUE" for each backup
+	added  int    // in all histories together
+	merged bool   // from then on a count is only known to be between value and added
+}
 
 // step reports whether o could have had its outcome, and returns the object afterwards.
 func (s object) step(o Op) (bool, object) {
@@ -23,14 +28,19 @@ func (s object) step(o Op) (bool, object) {
 	}
 	switch o.Verb {
 	case Read:
+		if s.merged && count(s.value) < count(o.Value) && count(o.Value) <= s.added {
+			s.value = o.Value
+		}
 		return o.Value == s.value, s
 	case Add:
-		n, _ := strconv.Atoi(s.value)
-		s.value = Count(n + 1)
+		s.value, s.added = Count(count(s.value)+1), s.added+1
 	case Backup:
-		s.saved = s.value
+		s.saved = "\n" + o.Value + "=" + s.value + s.saved
 	case Restore:
-		s.value = s.saved
+		_, rest, _ := strings.Cut(s.saved, "\n"+o.Value+"=")
+		s.value, _, _ = strings.Cut(rest, "\n")
+	case Merge:
+		s.merged = true
 	default:
 		s.value = o.Value
 	}
@@ -43,6 +53,11 @@ func Count(n int) string {
 		return ""
 	}
 	return strconv.Itoa(n)
+}
+
+func count(value string) int {
+	n, _ := strconv.Atoi(value)
+	return n
 }
 
 // latest is the last moment at which an operation can take effect.
@@ -71,7 +86,7 @@ func (h *History) objects() map[string][]Op {
 	for _, o := range h.Ops {
 		switch {
 		case o.Outcome == Failed, o.Verb == Use, o.Outcome == Unknown && (o.Verb == Read || o.Verb == Backup):
-		case o.Verb == Backup, o.Verb == Restore:
+		case o.Verb == Backup, o.Verb == Restore, o.Verb == Merge:
 			common = append(common, o)
 		default:
 			all[o.Object] = append(all[o.Object], o)

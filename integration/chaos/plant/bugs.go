@@ -5,6 +5,8 @@ import "github.com/lockstep-kms/lockstep/integration/chaos/check"
 // A change that is lost shows in the end, in a read before that, or in a ciphertext under a key that is gone.
 var lost = []check.Rule{check.Durable, check.Decrypts, check.Linearizable}
 
+var kept = []check.Rule{check.Kept}
+
 // Bugs are all that can be planted. Where the product guards against a mistake twice, the bug takes out both guards.
 var Bugs = []Bug{
 	// Voters are known by their names, so a node with an empty disk counts as the one that it replaces.
@@ -82,4 +84,22 @@ var Bugs = []Bug{
 	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, Sign: "panicked", edits: []edit{
 		{"transport/serve.go", "return handler(ctx, s.stream.peer, payload)", `if BUG && plantedNow().UnixMilli()%1000 == 7 { panic("planted") }; OLD`},
 	}},
+	// A restore into a running cluster saves nothing of the state that it replaces.
+	{Name: "restore-without-saving", Rules: kept, Careless: true, edits: []edit{
+		{"server/snapshots/previous.go", "name := backup.PreviousName{", "if BUG { return nil }; OLD"},
+	}},
+	// A recovered cluster goes by the dates of the deletions that its directory has.
+	{Name: "recovery-holds-nothing", Rules: kept, Careless: true, edits: []edit{
+		{"kms/keys/held.go", "(at int64, allowed bool) {",
+			"OLD if BUG && c.Recovered > 0 { return w.until, w.until > 0 }"},
+	}},
+	// A leader takes a jump of all clocks for time that has passed.
+	{Name: "jump-counts-as-waiting", Rules: kept, Careless: true, Sign: "clocks-jump", edits: []edit{
+		{"server/replica/gaps.go", "expected = line.At(boot)", "OLD; if BUG { expected = now }"},
+	}},
+	// A voter is taken out by the last reports of the others, and nobody asks whether they are still there.
+	{Name: "remove-without-asking", Rules: []check.Rule{check.Recovers}, Careless: true, Sign: "out-of-order",
+		edits: []edit{
+			{"server/replica/majority.go", "r.follows(ctx, g, s)", "BUG || OLD"},
+		}},
 }

@@ -21,7 +21,9 @@ type Bug struct {
 	Name  string
 	Rules []check.Rule // it is caught when one of these is broken
 	Sign  string       // and the trace has these words, where the rule alone says too little
-	edits []edit
+	// Careless says to play only schedules in which the operator slips, since no other can show the bug.
+	Careless bool
+	edits    []edit
 }
 
 // edit replaces text that occurs once in a file. In the new text, OLD stands for the old one, and BUG is true while the bug is on.

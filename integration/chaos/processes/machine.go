@@ -58,15 +58,15 @@ func (m *machine) Addrs() (api, peer string) {
 // Clock is unsupported: time namespaces have no wall clock and no rate, and Go does not read clocks through a C library that could lie.
 func (m *machine) Clock(time.Duration, int) error { return errors.ErrUnsupported }
 
-func (m *machine) Start(flags map[string]string, old bool) error {
+func (m *machine) Start(flags map[string]string, release int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.node != nil || m.broken != nil {
 		return cmp.Or(m.broken, errors.New("the node runs already"))
 	}
 	program := m.programs.Current
-	if old {
-		program = m.programs.Release1
+	if release < chaos.ThisRelease {
+		program = m.programs.Earlier[release-1]
 	}
 	cmd := exec.Command(program, "server")
 	for name, value := range flags {

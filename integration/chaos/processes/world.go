@@ -24,7 +24,10 @@ import (
 )
 
 // Programs are the paths of what machines run.
-type Programs struct{ Current, Release1 string }
+type Programs struct {
+	Current string
+	Earlier []string // from release 1 on
+}
 
 // Build builds the programs of the module that has the working directory. The current one goes into dir.
 func Build(dir string) (p Programs, err error) {
@@ -37,8 +40,14 @@ func Build(dir string) (p Programs, err error) {
 	if err := run("go", "build", "-C", root, "-o", p.Current, "./cmd/lockstep"); err != nil {
 		return p, fmt.Errorf("run this inside Lockstep's source: %w", err)
 	}
-	p.Release1, err = cluster.BuildRelease(root, cluster.Release1)
-	return p, err
+	for _, commit := range []string{cluster.Release1, cluster.Release2} {
+		program, err := cluster.BuildRelease(root, commit)
+		if err != nil {
+			return p, err
+		}
+		p.Earlier = append(p.Earlier, program)
+	}
+	return p, nil
 }
 
 // Run plays a schedule in a new world. The trace also gets the nodes' messages.

@@ -51,7 +51,7 @@ func (m *machine) Dir() string { return m.dir }
 
 func (m *machine) Addrs() (api, peer string) { return "http://" + m.host + ":8200", m.host + ":8300" }
 
-func (m *machine) Start(flags map[string]string, old bool) error {
+func (m *machine) Start(flags map[string]string, release int) error {
 	cfg, err := server.LoadConfig("", func(string) (string, bool) { return "", false }, flags)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (m *machine) Start(flags map[string]string, old bool) error {
 	m.change(func() { m.process, m.why, m.frozen = p, "", false })
 	m.world.net.Revive(m.host)
 	processes.Store(m.dir, p)
-	seams := p.seams(cfg, old)
+	seams := p.seams(cfg, release)
 	go func() {
 		s, err := server.New(cfg, seams)
 		if err == nil {
@@ -76,7 +76,7 @@ func (m *machine) Start(flags map[string]string, old bool) error {
 	return nil
 }
 
-func (p *process) seams(cfg server.Config, old bool) server.Seams {
+func (p *process) seams(cfg server.Config, release int) server.Seams {
 	network := p.world.net
 	s := server.Seams{
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
@@ -84,11 +84,11 @@ func (p *process) seams(cfg server.Config, old bool) server.Seams {
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
 		Timing: func(t *replica.Timing) { // idle simulated time costs processor time, too
-			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second, 2*time.Second
+			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second/2, time.Second
 		},
 	}
-	if old {
-		s.Version, s.Level = "old", 1
+	if release < chaos.ThisRelease {
+		s.Version, s.Level = "old", uint32(release)
 	}
 	return s
 }

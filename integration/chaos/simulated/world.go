@@ -89,6 +89,24 @@ func (w *world) Link(from, to int, l chaos.Link) error {
 	return nil
 }
 
+// Skip implements chaos.Simulation.
+func (w *world) Skip(d time.Duration) {
+	for _, m := range w.machines {
+		c := &m.clock
+		c.Store(&reading{at: time.Now(), boot: c.Boot() + d, wall: c.Wall().Add(d), ppm: c.Load().ppm})
+	}
+}
+
+// Interrupt implements chaos.Simulation.
+func (w *world) Interrupt(machine, nth int, command func() error) error {
+	m := w.machines[machine]
+	p := &process{machine: m, stop: func() {}, hurry: func() {}, trap: chaos.TornWrite, fuse: nth,
+		cache: newCache(m.dir)}
+	processes.Store(m.dir, p)
+	defer p.exit(nil)
+	return command()
+}
+
 func (w *world) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return w.net.Dial(ctx, "127.0.2.1", addr)
 }

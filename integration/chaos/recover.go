@@ -1,0 +1,157 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/server/offline"
+)
+
+// directoryCopy is a copy of a node's data directory, from a moment at which that node had everything.
+type directoryCopy struct {
+	of    *node
+	files Files
+	name  string // in the history
+	begun time.Duration
+}
+
+func (r *run) others(n *node) []*node {
+	return slices.DeleteFunc(r.members(), func(m *node) bool { return m == n })
+}
+
+// loseMajority empties all disks but one, at a moment when that one has everything. So the recovery may lose nothing.
+func loseMajority(r *run, n *node, _ int) error {
+	if !r.levelTaken(2) {
+		return errSkip
+	}
+	r.users.stop()
+	if err := r.mend(); err != nil {
+		return err
+	}
+	defer r.users.start()
+	return errors.Join(r.halt(Kill, r.others(n)...), r.wipe(r.others(n)))
+}
+
+func copyDirectory(r *run, n *node, _ int) error {
+	if !r.levelTaken(ThisRelease) {
+		return errSkip
+	}
+	return r.pausing(func() (err error) {
+		c := &directoryCopy{of: n, name: "copy " + r.users.unique(), begun: r.now()}
+		if err := r.mend(); err != nil {
+			return err
+		}
+		if !n.member.Load() {
+			return errSkip
+		}
+		c.files, err = n.Image()
+		r.past.copies = append(r.past.copies, c)
+		r.record(&check.Op{Verb: check.Backup, Value: c.name, Outcome: check.Done, Begin: c.begun})
+		return err
+	})
+}
+
+// recoverCarelessly recovers from the last copy of a directory, which is older than the cluster's own directories.
+// Those are moved aside and kept, as the manual says. An amount above 0 makes it a disaster: they are lost, and the
+// recovery begins that many days later.
+func recoverCarelessly(how slip) action {
+	if how == forDrill {
+		return recoverNeedlessly
+	}
+	return func(r *run, _ *node, days int) error {
+		c := fromLast(r.past.copies, 0)
+		if _, can := r.world.(Simulation); c == nil || !can && (days > 0 || how == interrupted) {
+			return errSkip
+		}
+		return r.pausing(func() error {
+			if err := r.mend(); err != nil {
+				return err
+			}
+			if !c.of.member.Load() || c.of.replica {
+				return errSkip
+			}
+			begin := r.now()
+			if err := r.giveUpDirectories(c, days); err != nil {
+				return err
+			}
+			err := errors.Join(c.files.Put(c.of.data()), r.recoverFrom(c.of, how))
+			if err == nil {
+				r.count("history recovered")
+				err = r.mend()
+			}
+			r.wentBack(c.name, begin)
+			return err
+		})
+	}
+}
+
+func (r *run) giveUpDirectories(c *directoryCopy, days int) error {
+	err := r.halt(pick(r.rng, Stop, Kill, PowerCut), r.members()...)
+	if days > 0 {
+		r.disaster(c.begun)
+		r.sleep(time.Duration(days) * day)
+	} else {
+		for _, n := range r.members() {
+			err = errors.Join(err, r.setAside(n))
+		}
+	}
+	return errors.Join(err, r.wipe(r.members()))
+}
+
+// recoverFrom is 'operator recover', which the manual says to run again if it is interrupted.
+func (r *run) recoverFrom(n *node, how slip) error {
+	recover := func() error {
+		_, _, err := offline.Recover(n.data(), true)
+		r.say("operator: recover %s: %v", n.name, err)
+		return err
+	}
+	switch how {
+	case twice:
+		if err := recover(); err != nil {
+			return err
+		}
+	case interrupted:
+		if r.world.(Simulation).Interrupt(n.index, 1+r.rng.IntN(8), recover) == nil {
+			return nil
+		}
+	}
+	r.slipped("recover", how)
+	return recover()
+}
+
+// recoverNeedlessly forgets --dry-run on one stopped node of a cluster that is well.
+func recoverNeedlessly(r *run, n *node, _ int) error {
+	if err := r.mend(); err != nil {
+		return err
+	}
+	if !n.member.Load() || n.replica || !r.allCurrent() || !r.spend(n) {
+		return errSkip
+	}
+	n.off = true
+	other := r.others(n)[0]
+	err := errors.Join(r.halt(Stop, n), r.until("going on without the node", func(ctx context.Context) error {
+		return r.users.touch(ctx, other)
+	}))
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.recoverFrom(n, forDrill), r.mend())
+}
+
+// setAside keeps a stopped node's directory, for a merge.
+func (r *run) setAside(n *node) error {
+	files, err := ReadFiles(n.data())
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(r.certs, "aside-")
+	if err != nil {
+		return err
+	}
+	r.past.sources = append(r.past.sources, &source{dir: dir})
+	return files.Put(dir)
+}

@@ -1,0 +1,209 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/backup"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// savedBackup is a backup that the operator has taken.
+type savedBackup struct {
+	*backup.File
+	name  string // in the history
+	begun time.Duration
+}
+
+func saveBackup(r *run, n *node, _ int) error {
+	return r.alone("backup", func(ctx context.Context) error {
+		op := check.Op{Verb: check.Backup, Value: "backup " + r.users.unique()}
+		var f *backup.File
+		err := r.once(n, &op, func(o ...client.Option) (err error) { f, err = r.save(ctx, n, o...); return err })
+		if err == nil {
+			r.note(func(*check.History) { r.backups = append(r.backups, &savedBackup{f, op.Value, op.Begin}) })
+		}
+		return err
+	})
+}
+
+// save fetches a backup, which also tells the digest of the node's state.
+func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*backup.File, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var content bytes.Buffer
+	if err := r.users.root.at(n).SaveSnapshot(ctx, &content, o...); err != nil {
+		return nil, err
+	}
+	f, err := openBackup(content.Bytes())
+	if err == nil {
+		state := check.State{Node: n.name, Epoch: f.Manifest.Epoch, Index: f.Manifest.Index, Digest: f.Manifest.Digest}
+		r.note(func(h *check.History) { h.States = append(h.States, state) })
+	}
+	return f, err
+}
+
+func openBackup(content []byte) (*backup.File, error) {
+	return backup.Open(bytes.NewReader(content), int64(len(content)))
+}
+
+// rollBack restores the last backup into the running cluster: first amid the faults that there are, and if that fails
+// without them.
+func rollBack(r *run, n *node, _ int) error {
+	return r.restoring(func(b *savedBackup) error {
+		if r.restore(context.Background(), n, b, r.rightShares, true) == nil {
+			return r.pass(time.Second)
+		}
+		if err := r.mend(); err != nil {
+			return err
+		}
+		return r.until("restoring", r.asRoot(func(ctx context.Context) error {
+			return r.restore(ctx, r.seats[0], b, r.rightShares, true)
+		}))
+	})
+}
+
+// loseAll empties every disk, and follows docs/operations/restore.md.
+func loseAll(r *run, n *node, _ int) error {
+	return r.restoring(func(b *savedBackup) error {
+		if err := errors.Join(r.repair(), r.halt(Kill, r.members()...), r.wipe(r.members())); err != nil {
+			return err
+		}
+		r.disaster(b.begun)
+		return r.until("restoring", func(ctx context.Context) error {
+			return r.restore(ctx, n, b, r.rightShares, true)
+		})
+	})
+}
+
+func (r *run) disaster(lastBackup time.Duration) {
+	r.note(func(h *check.History) {
+		h.Disasters = append(h.Disasters, check.Disaster{Backup: lastBackup, End: r.now()})
+	})
+}
+
+// restoring restores the last backup by the manual, down to the release.
+func (r *run) restoring(restore func(*savedBackup) error) error {
+	return r.pausing(func() error {
+		b, begin := fromLast(r.backups, 0), r.now()
+		if b == nil || !r.allCurrent() {
+			return errSkip
+		}
+		err := restore(b)
+		if err == nil {
+			err = r.mend()
+		}
+		if r.wentBack(b.name, begin); err != nil {
+			return err
+		}
+		return errors.Join(r.until("setting the bound", r.resetBound), r.until("releasing", r.reviewAndRelease))
+	})
+}
+
+// wentBack records that the cluster has the state of a backup again.
+func (r *run) wentBack(name string, begin time.Duration) {
+	r.record(&check.Op{Verb: check.Restore, Value: name, Outcome: check.Done, Begin: begin})
+	r.past.forked = true
+}
+
+// resetBound tells the checker the revocation bound, which it does not know after a restore.
+func (r *run) resetBound(ctx context.Context) error {
+	return r.users.setBound(ctx, r.rng, r.users.bound, true)
+}
+
+// errAsked is for a ceremony that has stopped at its question.
+var errAsked = kms.Errorf(kms.CodeDryRun, "The operator was asked, and did not agree.")
+
+// restore is 'operator snapshot restore', with or without --yes.
+func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h holders, yes bool) (err error) {
+	defer func() { r.say("operator: restore of %s: %v", b.name, err) }()
+	c := r.users.root.at(n)
+	_ = c.RekeyCancel(ctx) // if one is under way
+	stage, err := stageBackup(ctx, c, b.File)
+	if err != nil {
+		return err
+	}
+	return h(func(shares []kms.SensitiveString) error {
+		a, err := c.RestoreSnapshot(ctx, &ceremony.RestoreSnapshotRequest{Stage: stage, Parts: 1, Proof: b.Proof,
+			KeyShares: shares, Revive: yes, InitToken: initToken})
+		r.noteSavedState(n, a, err)
+		if err == nil && !a.Restored {
+			return errAsked
+		}
+		return err
+	})
+}
+
+func stageBackup(ctx context.Context, c *client.Client, f *backup.File) (stage string, err error) {
+	state, err := io.ReadAll(f.Snapshot())
+	if err != nil {
+		return "", err
+	}
+	stage = fmt.Sprintf("%x", rand.Text()[:16])
+	return stage, c.StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: stage, Data: state, InitToken: initToken})
+}
+
+// restoreCarelessly restores into the running cluster, and leaves the release to a later step. The state's epoch tells
+// whether the restore took place, whatever was answered.
+func restoreCarelessly(how slip) action {
+	return func(r *run, n *node, _ int) error {
+		return r.pausing(func() error {
+			b, begin := fromLast(r.backups, 0), r.now()
+			if how == wrongBackup && len(r.backups) > 1 {
+				b = pick(r.rng, r.backups[:len(r.backups)-1]...)
+			} else if how == wrongBackup || b == nil || !r.allCurrent() {
+				return errSkip
+			}
+			before, err := r.epoch(n)
+			if err != nil {
+				return err
+			}
+			yes := how != forDrill || r.rng.IntN(2) == 0 // a script for drills may have --yes
+			calls, err := r.perform("restore", how, n, func(ctx context.Context, h holders) error {
+				return r.restore(ctx, n, b, h, yes)
+			})
+			if err = errors.Join(err, r.settle(calls)); err != nil {
+				return err
+			}
+			after, err := r.epoch(r.seats[0])
+			restored := after != before
+			if err == nil && restored != calls.any(check.Done) && !(restored && calls.any(check.Unknown)) {
+				r.misreport("a restore took the epoch from %d to %d, and was answered with %v", before, after, calls)
+			}
+			if err != nil || !restored {
+				return err
+			}
+			r.count("history restored")
+			r.wentBack(b.name, begin)
+			return r.until("setting the bound", r.resetBound)
+		})
+	}
+}
+
+// epoch asks a node for the state's epoch. If it cannot tell, or a recovery is due, all faults end first.
+func (r *run) epoch(n *node) (epoch uint64, _ error) {
+	ask := func(ctx context.Context) error {
+		f, err := r.save(ctx, n)
+		if err == nil {
+			epoch = f.Manifest.Epoch
+		}
+		return err
+	}
+	if len(r.spent) <= r.schedule.Nodes/2 && ask(context.Background()) == nil {
+		return epoch, nil
+	}
+	if err := r.mend(); err != nil {
+		return 0, err
+	}
+	n = r.seats[0]
+	err := r.until("reading the epoch", ask)
+	return epoch, err
+}

@@ -1,0 +1,100 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// salvage is the morning after: somebody finds that ciphertexts do not decrypt, and does what the product advises. They
+// cancel deletions and enable keys. They merge what restores have saved and what recoveries have put aside, the newest
+// first, and then once more with the names of the keys that are still missing. They release what is held, and every
+// member gives its verdict.
+func (r *run) salvage() error {
+	all := slices.Clone(r.users.ciphertexts)
+	for _, k := range r.owned {
+		all = append(all, k.ciphertexts...)
+	}
+	if len(r.owned) == 0 && !r.past.forked { // the last look has tried them all, and excused none
+		return nil
+	}
+	lacking, err := r.revive(all)
+	err = errors.Join(err, r.rescue(r.nodes...))
+	for _, byName := range []bool{false, true} {
+		for _, s := range slices.Backward(r.past.sources) {
+			if err != nil || len(lacking) == 0 {
+				break
+			}
+			var names []string
+			if byName {
+				names = lacking
+			}
+			err = r.until("merging", func(ctx context.Context) error { return r.mergeByAdvice(ctx, s, names) })
+			if err == nil {
+				lacking, err = r.revive(all)
+			}
+		}
+	}
+	if err == nil {
+		err = r.until("releasing", r.releaseByAdvice)
+	}
+	for _, n := range r.members() {
+		if err != nil {
+			break
+		}
+		err = r.until("decrypting", func(ctx context.Context) error {
+			verdicts, err := r.users.decryptEach(ctx, n, all)
+			r.note(func(h *check.History) { h.Salvaged = append(h.Salvaged, verdicts...) })
+			return err
+		})
+	}
+	return err
+}
+
+// revive makes keys usable that are there, and returns those under which a ciphertext still does not decrypt.
+func (r *run) revive(all []ciphertext) (lacking []string, _ error) {
+	look := func(ctx context.Context) error {
+		verdicts, err := r.users.decryptEach(ctx, r.seats[0], all)
+		lacking = nil
+		for _, d := range verdicts {
+			if d.Wrong != "" && !slices.Contains(lacking, d.Key) {
+				lacking = append(lacking, d.Key)
+			}
+		}
+		return err
+	}
+	err := r.until("reviving keys", func(ctx context.Context) error {
+		if err := look(ctx); err != nil || len(lacking) == 0 {
+			return err
+		}
+		for _, key := range lacking {
+			if err := r.enable(ctx, key); !final(err) {
+				return err
+			} else if err != nil {
+				r.say("robot: key %s: %v", key, err)
+			}
+		}
+		return look(ctx)
+	})
+	return lacking, err
+}
+
+func (r *run) enable(ctx context.Context, key string) error {
+	c, q := r.users.root.at(r.seats[0]), &kms.KeyRequest{KeyID: key}
+	state, err := r.stateOf(ctx, key)
+	if state == kms.StatePendingDeletion {
+		if _, err = c.CancelKeyDeletion(ctx, q); err == nil {
+			r.count("advice cancel-deletion")
+			state = kms.StateDisabled
+		}
+	}
+	if state == kms.StateDisabled {
+		if _, err = c.EnableKey(ctx, q); err == nil {
+			r.count("advice enable")
+		}
+	}
+	return err
+}

@@ -1,0 +1,147 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+
+	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/integration/chaos/check"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// rekeying is one operator's rekey. The last look checks that the set which unseals is the one that the answers named.
+type rekeying struct {
+	*run
+	n      *node
+	c      *client.Client
+	shares []kms.SensitiveString // the new ones
+}
+
+func rekeyCarelessly(how slip) action {
+	return func(r *run, n *node, _ int) error {
+		if len(r.ceremony) > 0 {
+			return errSkip
+		}
+		k := &rekeying{run: r, n: n, c: r.users.root.at(n)}
+		terms := ceremony.CollectRequest{Ceremony: ceremony.KindRekey, Shares: 3, Threshold: 2}
+		steps := []command{r.orCollected(how, terms, k.begin), k.prove, k.finish}
+		if how == outOfOrder {
+			steps = append(steps, k.cancel, pick(r.rng, k.begin, k.finish))
+			r.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+		}
+		faulty := r.rng.IntN(len(steps))
+		if how == collected {
+			faulty = 0
+		}
+		for i, step := range steps {
+			slip := noSlip
+			if i == faulty {
+				slip = how
+			}
+			if _, err := r.perform("rekey", slip, n, k.withNewShares(step, i > 0 && slip == wrongShares)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// withNewShares replaces a step that wants the new shares by one that hands in the holders' wrong ones.
+func (k *rekeying) withNewShares(step command, wrong bool) command {
+	if !wrong {
+		return step
+	}
+	return func(ctx context.Context, h holders) error {
+		return h(func(shares []kms.SensitiveString) error { return k.finishWith(ctx, shares) })
+	}
+}
+
+func (k *rekeying) begin(ctx context.Context, h holders) error {
+	return h(func(shares []kms.SensitiveString) error {
+		a, err := k.c.Rekey(ctx, &ceremony.RekeyRequest{Shares: 3, Threshold: 2, KeyShares: shares})
+		if err == nil {
+			k.shares = a.Shares
+			k.keepShares(a.Shares)
+		}
+		return err
+	})
+}
+
+func (k *rekeying) prove(ctx context.Context, _ holders) error {
+	_, err := k.c.RekeyProve(ctx, &ceremony.KeySharesRequest{KeyShares: k.inHand()[:1]})
+	return err
+}
+
+func (k *rekeying) finish(ctx context.Context, _ holders) error { return k.finishWith(ctx, k.inHand()) }
+
+func (k *rekeying) cancel(ctx context.Context, _ holders) error { return k.c.RekeyCancel(ctx) }
+
+// inHand returns the new shares, or for want of them the last ones that were handed out.
+func (k *rekeying) inHand() (shares []kms.SensitiveString) {
+	if k.shares != nil {
+		return k.shares
+	}
+	k.note(func(*check.History) { shares = k.run.shares[len(k.run.shares)-1] })
+	return shares
+}
+
+// finishWith records that the set of the first share takes over, if the cluster says so.
+func (k *rekeying) finishWith(ctx context.Context, shares []kms.SensitiveString) error {
+	op := check.Op{Object: sharesObject, Verb: check.Write, Node: k.n.name, Begin: k.now()}
+	k.note(func(*check.History) {
+		for set, known := range k.run.shares {
+			if known[0] == shares[0] {
+				op.Value = check.Count(set)
+			}
+		}
+	})
+	_, err := k.c.RekeyFinish(ctx, &ceremony.KeySharesRequest{KeyShares: shares})
+	if op.Outcome = outcome(err); op.Outcome == check.Refused {
+		op.Outcome = check.Failed
+	}
+	k.record(&op)
+	return err
+}
+
+// replaceRootKey makes a new access key for the root, which deletes the one that everybody uses.
+func replaceRootKey(how slip) action {
+	return func(r *run, n *node, _ int) error {
+		if !r.allCurrent() {
+			return errSkip
+		}
+		return r.pausing(func() error {
+			r.rootReplaced = true
+			do := r.orCollected(how, ceremony.CollectRequest{Ceremony: ceremony.KindRootAccessKey},
+				func(ctx context.Context, h holders) error { return r.newRootKey(ctx, n, h) })
+			calls, err := r.perform("root-access-key", how, n, do)
+			if err != nil {
+				return err
+			}
+			return r.settle(calls)
+		})
+	}
+}
+
+func (r *run) newRootKey(ctx context.Context, n *node, h holders) error {
+	return h(func(shares []kms.SensitiveString) error {
+		a, err := n.stranger.CreateRootAccessKey(ctx, client.RootAccessKeyRequest{KeyShares: shares})
+		if err == nil {
+			r.users.root = r.identity(a.AccessKeyID, string(a.SecretAccessKey))
+		}
+		return err
+	})
+}
+
+// asRoot follows "When the last root access key is lost" of the manual, if f is refused after a ceremony that can have
+// cost that key.
+func (r *run) asRoot(f func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		err := f(ctx)
+		if codeOf(err) != kms.CodeUnauthenticated || !r.rootReplaced || !r.paused {
+			return err
+		}
+		r.count("advice root-access-key")
+		return errors.Join(err, r.newRootKey(ctx, r.seats[0], r.rightShares))
+	}
+}
