@@ -349,6 +349,15 @@ func forOperators(victim *tenant, node string) map[*kms.Operation]func(context.C
 			_, err := cl.AddAutoUnseal(ctx, &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}})
 			return err
 		},
+		kms.OpResetKeyPolicy: func(ctx context.Context, cl *client.Client) error {
+			q := &kms.ResetKeyPolicyRequest{KeyID: "alias/a", KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+			_, err := cl.ResetKeyPolicy(ctx, q)
+			return err
+		},
+		kms.OpListLockedKeys: func(ctx context.Context, cl *client.Client) error {
+			_, err := cl.ListLockedKeys(ctx, &kms.ListLockedKeysRequest{})
+			return err
+		},
 		kms.OpRemoveAutoUnseal: func(ctx context.Context, cl *client.Client) error {
 			_, err := cl.RemoveAutoUnseal(ctx, &ceremony.RemoveAutoUnsealRequest{Name: "file:a"})
 			return err

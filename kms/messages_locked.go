@@ -16,7 +16,7 @@ const (
 type (
 	// ResetKeyPolicyRequest gives a key of any account the default policy of that account.
 	ResetKeyPolicyRequest struct {
-		KeyID     string            `json:"key_id" is:"required,Key"`           // an alias name is the caller's account's
+		KeyID     string            `json:"key_id" is:"required,Key"`           // an alias is of the caller's account
 		KeyShares []SensitiveString `json:"key_shares" is:"required,KeyShares"` // a threshold of the present set
 	}
 

@@ -24,6 +24,7 @@ var Table = []*Feature{
 	SeenTime,
 	RestoreFence,
 	MergedMaterial,
+	CollectedShares,
 }
 
 // Level 2.
@@ -89,3 +90,6 @@ var RestoreFence = &Feature{Name: "Restores that pause new keys", Level: 3, Sche
 // MergedMaterial is what a key keeps of another history that has rotated it differently.
 var MergedMaterial = &Feature{Name: "Key versions merged from another history", Level: 3,
 	Fields: []string{"kms.Key.Merged"}}
+
+// CollectedShares is that every node finds the key shares that were submitted at another one.
+var CollectedShares = &Feature{Name: "Key shares collected at any node", Level: 3, Calls: []string{"seal.collect"}}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -10,13 +11,13 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/collect"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// methodCollect is a call between the collectors of two nodes. A node of release 2 does not know it, and so holds no
-// collection.
+// methodCollect is a call between the collectors of two nodes.
 const methodCollect = "seal.collect"
 
 // eventCollectionEnded records that a node has wiped collected shares.
@@ -29,7 +30,7 @@ func (s *Server) openCollector() {
 		Node:          n.cfg.Name,
 		AllowUnlocked: n.cfg.AllowUnlockedMemory,
 		Open:          func() bool { return !n.catalog.Sealed() || n.keyless() },
-		Others:        n.otherMembers,
+		Others:        n.otherCollectors,
 		Leader:        func() string { return n.replica.Status().LeaderName },
 		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
 			return n.transport.CallPeer(ctx, node, methodCollect, payload, n.replica.Trusted)
@@ -45,6 +46,19 @@ func (s *Server) openCollector() {
 		}
 		return n.collector.Serve(payload)
 	})
+}
+
+// collectsAlone reports whether this node must not call other collectors, because nodes of release 2 have none. A
+// cluster without keys has no level yet.
+func (n *node) collectsAlone() bool {
+	return !n.keyless() && !level.Taken(n.fsm.View(), level.CollectedShares)
+}
+
+func (n *node) otherCollectors(ctx context.Context) []string {
+	if n.collectsAlone() {
+		return nil
+	}
+	return n.otherMembers(ctx)
 }
 
 // keyless reports whether the cluster is still to be initialized or restored.
@@ -65,7 +79,8 @@ func collectionElements(c *ceremony.Collection) []audit.Pair {
 }
 
 // Collect implements sys.Collector.
-func (n *node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (*ceremony.CollectAnswer, error) {
+func (n *node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (
+	*ceremony.CollectAnswer, error) {
 	if err := n.audit.Healthy(); err != nil {
 		return nil, err
 	}
@@ -82,7 +97,8 @@ func (n *node) Collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	return answer, nil
 }
 
-func (n *node) collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (*ceremony.CollectAnswer, error) {
+func (n *node) collect(ctx context.Context, who sys.Caller, q *ceremony.CollectRequest) (
+	*ceremony.CollectAnswer, error) {
 	if len(q.KeyShares) == 0 || len(q.KeyShares) > seal.MaxShares {
 		return nil, kms.Errorf(kms.CodeValidation, "Submit 1 to %d key shares.", seal.MaxShares)
 	}
@@ -95,7 +111,11 @@ func (n *node) collect(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	if err != nil {
 		return nil, err
 	}
-	answer.Warning = p.warning
+	answer.Warning = p.warning(answer.Submitted)
+	if n.collectsAlone() && answer.Ticket == "" {
+		answer.Warning = strings.TrimSpace(fmt.Sprintf("Until level %d all holders must use only the address of %s. %s",
+			level.CollectedShares.Level, n.cfg.Name, answer.Warning))
+	}
 	return answer, nil
 }
 

@@ -33,7 +33,8 @@ func (n *node) called(ctx context.Context, who sys.Caller, name string, paramete
 // Refuse implements sys.Node.
 func (n *node) Refuse(ctx context.Context, who sys.Caller, name string, err error) error {
 	event := map[string]string{sys.RouteInit: eventInit, sys.RouteUnseal: eventUnseal, sys.RouteCancel: eventCancel,
-		sys.RouteRootKey: eventRootKey, sys.RouteCollect: eventCollect, sys.RouteCancelCollect: eventCancelCollect}[name]
+		sys.RouteRootKey: eventRootKey, sys.RouteCollect: eventCollect,
+		sys.RouteCancelCollect: eventCancelCollect}[name]
 	return n.recorded(ctx, n.called(ctx, who, event), err)
 }
 

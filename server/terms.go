@@ -27,7 +27,7 @@ const maxTerms = 64 << 10
 // proposal is a holder's shares with the terms that they count for.
 type proposal struct {
 	collect.Submission
-	warning string
+	unproven []int // the numbers of new shares that 'rekey prove' has not seen
 }
 
 // propose checks a holder's shares and works out the terms of the ceremony.
@@ -74,7 +74,7 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 		p.Terms, err = cluster.RekeyTerms(r, &ceremony.RekeyRequest{
 			Shares: q.Shares, Threshold: q.Threshold, SharesOnly: q.SharesOnly, Recipients: q.Recipients})
 	case ceremony.KindRekeyFinish:
-		p.Terms, p.warning = ceremony.FinishTerms(pending), unproven(pending, p.Shares)
+		p.Terms, p.unproven = ceremony.FinishTerms(pending), pending.Missing
 	case ceremony.KindRootAccessKey:
 		p.Terms = ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID)
 	case ceremony.KindAutoUnsealAdd:
@@ -89,11 +89,11 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	return p, err
 }
 
-// unproven warns of new shares that may be lost.
-func unproven(pending *ceremony.PendingRekey, given map[int]kms.SensitiveString) string {
+// warning names the new shares that may be lost: nobody has proven or submitted them.
+func (p *proposal) warning(submitted []int) string {
 	var missing []string
-	for _, number := range pending.Missing {
-		if given[number] == "" {
+	for _, number := range p.unproven {
+		if p.Shares[number] == "" && !slices.Contains(submitted, number) {
 			missing = append(missing, fmt.Sprint(number))
 		}
 	}
@@ -117,10 +117,10 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 	}
 	set, err := seal.DecodeConfig(q.SealConfig)
 	if err != nil {
-		return nil, kms.Errorf(kms.CodeValidation, "The seal configuration of the backup cannot be read.").WithCause(err)
+		return nil, kms.Errorf(kms.CodeValidation, "The backup's seal configuration cannot be read.").WithCause(err)
 	}
 	bound := n.dir.ClusterID()
-	if q.Ceremony == ceremony.KindRestore && bound != "" && bound != hex.EncodeToString(set.ClusterID[:]) {
+	if bound != "" && bound != hex.EncodeToString(set.ClusterID[:]) {
 		return nil, kms.Errorf(kms.CodeConflict, "This backup is of another cluster: restore it on nodes that are not "+
 			"initialized.")
 	}
@@ -131,50 +131,54 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 	if own, _, err := n.sealConfig(); err != nil || setDigest(own) != p.Subject {
 		p.Source = cmp.Or(who.Addr, "unknown")
 	}
-	p.Terms, err = backupTerms(q.Ceremony, q.Proof, q.Drill, q.Keys)
+	p.Terms, err = backupTerms(q)
 	return p, err
 }
 
-// backupTerms are those of a restore or a merge. The manifest has the hash of the state, so its own hash names the file.
-func backupTerms(kind ceremony.Kind, proof []byte, drill bool, keys []string) (ceremony.Terms, error) {
-	m, err := backup.ManifestOf(proof)
+// backupTerms are those of a restore or a merge. The manifest has the hash of the state, so its hash names the file.
+func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
+	m, err := backup.ManifestOf(q.Proof)
 	if err != nil {
-		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The manifest of the backup cannot be read.").WithCause(err)
+		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The backup's manifest cannot be read.").WithCause(err)
 	}
 	effect := "replaces the state of the cluster"
 	switch {
-	case drill:
+	case q.Drill:
 		effect = "none: it is only tried"
-	case kind == ceremony.KindMerge:
+	case q.Ceremony == ceremony.KindMerge:
 		effect = "adds what the cluster lacks"
 	}
-	sum := sha256.Sum256(proof)
-	t := ceremony.Terms{Kind: kind, List: []ceremony.Term{
+	sum := sha256.Sum256(q.Proof)
+	t := ceremony.Terms{Kind: q.Ceremony, List: []ceremony.Term{
 		{Name: "backup", Value: hex.EncodeToString(sum[:])},
 		{Name: "cluster", Value: hex.EncodeToString(m.ClusterID[:])},
 		{Name: "state of", Value: fmt.Sprintf("%s, index %d.%d", m.Time().Format(time.RFC3339), m.Epoch, m.Index)},
 		{Name: "keys", Value: fmt.Sprint(m.Keys)},
 		{Name: "effect", Value: effect},
 	}}
-	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(q.Keys))) {
 		t.List = append(t.List, ceremony.Term{Name: "key", Value: key})
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(q.Secrets))) {
+		t.List = append(t.List, ceremony.Term{Name: "secret", Value: name})
 	}
 	return t, nil
 }
 
 // redeemBackup is redeem for a restore or a merge. Shares that were collected for the real thing also allow a drill,
 // which does not spend them; those of a drill allow nothing else.
-func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, kind ceremony.Kind, proof []byte,
-	drill bool, keys []string) (shares []kms.SensitiveString, spend func(), err error) {
+func (n *node) redeemBackup(ctx context.Context, given []kms.SensitiveString, q ceremony.CollectRequest) (
+	shares []kms.SensitiveString, spend func(), err error) {
 	if gate.Ticket(given) == "" {
 		return given, func() {}, nil
 	}
-	t, err := backupTerms(kind, proof, drill, keys)
+	t, err := backupTerms(&q)
 	if err != nil {
 		return nil, nil, err
 	}
-	if shares, spend, err = n.redeem(ctx, given, t); drill && kms.CodeOf(err) == kms.CodeConflict {
-		shares, _, err = n.redeemBackup(ctx, given, kind, proof, false, keys)
+	if shares, spend, err = n.redeem(ctx, given, t); q.Drill && kms.CodeOf(err) == kms.CodeConflict {
+		q.Drill = false
+		shares, _, err = n.redeemBackup(ctx, given, q)
 		spend = func() {}
 	}
 	return shares, spend, err

@@ -73,6 +73,8 @@ var named = map[*kms.Operation][]string{
 	kms.OpRelease:             {"POST /v1/sys/release"},
 	kms.OpMergeSnapshot:       {"POST /v1/sys/snapshot/merge"},
 	kms.OpReleaseRestored:     {"POST /v1/sys/snapshot/release"},
+	kms.OpResetKeyPolicy:      {"POST /v1/sys/reset-key-policy"},
+	kms.OpListLockedKeys:      {"GET /v1/sys/locked-keys"},
 	kms.OpSeal:                {"POST /v1/sys/seal"},
 
 	kms.OpGetAccessKeyLastUsed:      {"GET /v1/access-keys/{id}/get-access-key-last-used"},

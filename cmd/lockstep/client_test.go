@@ -168,6 +168,8 @@ var answers = map[*kms.Operation]any{
 		Nodes: []ceremony.NodeCopies{{Node: "node-0", Log: &testTime, Snapshots: &testTime, Backups: &testTime}, {Node: "node-1", Reason: "it is sealed"}}},
 	kms.OpGetAutoUnseal:       &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}, {Name: "file:0c0d", CreatedAt: testTime, Void: true}}},
 	kms.OpAddAutoUnseal:       &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{{Name: "file:0a0b", CreatedAt: testTime}}},
+	kms.OpResetKeyPolicy:      &kms.ResetKeyPolicyAnswer{KeyID: testARN, PreviousPolicy: `{"Statement": []}`},
+	kms.OpListLockedKeys:      &kms.ListLockedKeysAnswer{},
 	kms.OpRemoveAutoUnseal:    &ceremony.AutoUnsealAnswer{},
 	kms.OpRelease:             &ceremony.ReleaseAnswer{Released: true},
 	kms.OpReleaseRestored:     &kms.Empty{},

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
@@ -35,7 +36,7 @@ type collecting struct {
 func (g *collecting) flags(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += collectHelp
 	cmd.Flags().BoolVar(&g.collect, "collect", false, "submit your share alone; the last one completes the ceremony")
-	cmd.Flags().BoolVar(&g.preview, "preview", false, "show what --collect would count your share for, and do not count it")
+	cmd.Flags().BoolVar(&g.preview, "preview", false, "show the terms of --collect, and do not count your share")
 	cmd.Annotations[cli.OperationKey] += " CollectKeyShares"
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -45,7 +46,7 @@ func (g *collecting) flags(cmd *cobra.Command) *cobra.Command {
 		case errors.Is(err, errCollecting):
 			return nil
 		case err != nil && g.ticket && kms.CodeOf(err) != kms.CodeNotFound:
-			return fmt.Errorf("%w. The collected shares are kept for an hour: any holder can run the command again", err)
+			return fmt.Errorf("%w. The shares are kept for an hour: any holder can run the command again", err)
 		}
 		return err
 	}
@@ -94,6 +95,17 @@ func (g *collecting) shares(ctx context.Context, c *client.Client, args []string
 	}
 	g.ticket = true
 	return []kms.SensitiveString{answer.Ticket}, nil
+}
+
+// backupShares is shares for a ceremony that opens a backup with need of its key shares.
+func (g *collecting) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
+	f *backup.File, need int) (shares []kms.SensitiveString, err error) {
+	if q.Proof = f.Proof; g.collect {
+		if q.SealConfig, err = f.SealRecord(); err != nil {
+			return nil, err
+		}
+	}
+	return g.shares(ctx, c, args, q, func() (int, error) { return need, nil })
 }
 
 // threshold is the need of a ceremony that takes the cluster's present shares.

@@ -52,8 +52,8 @@ Exit status 1 if it finds a problem.`,
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a stopped node to check")
 	cmd.Flags().StringVar(&config, "config", "", "configuration of a stopped node to check")
 	cmd.Flags().StringVar(&token, "metrics-token", "", "the nodes' metrics_token (LOCKSTEP_METRICS_TOKEN)")
-	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents", "RekeyStatus", "GetAutoUnseal",
-		"ListLockedKeys"))
+	return a.ClientFlags(cli.Calls(cmd, "Health", "SealStatus", "Metrics", "ReadMembers", "LookupEvents",
+		"RekeyStatus", "GetAutoUnseal", "ListLockedKeys"))
 }
 
 func (a commands) diagnose(ctx context.Context, dir, config, token string) (*statuscmd.Diagnosis, error) {

@@ -20,6 +20,7 @@ import (
 
 func (a commands) snapshotMerge() *cobra.Command {
 	var r ceremony.MergeSnapshotRequest
+	g := &collecting{commands: a, yes: &r.Yes}
 	cmd := &cobra.Command{
 		Use: "merge FILE [SHARE...]", Short: "Add the keys and secrets of a backup that the cluster lacks",
 		Args: cli.AtLeast("FILE"),
@@ -48,7 +49,9 @@ secret that was destroyed on purpose comes back only if you name it.`,
 			}
 			defer closeFile()
 			a.announceBackup(s)
-			if r.KeyShares, err = a.keyShares(args[1:], s.Threshold); err != nil {
+			q := ceremony.CollectRequest{Ceremony: ceremony.KindMerge, Drill: r.DryRun,
+				Keys: r.Keys, Secrets: r.Secrets}
+			if r.KeyShares, err = g.backupShares(cmd.Context(), c, args[1:], q, f, s.Threshold); err != nil {
 				return err
 			}
 			r.Proof = f.Proof
@@ -64,7 +67,7 @@ secret that was destroyed on purpose comes back only if you name it.`,
 	f.StringArrayVar(&r.Secrets, "secret", nil, "merge only the secret of this `NAME` or ARN; repeatable")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
-	return cli.Calls(cmd, "StageSnapshot", "MergeSnapshot")
+	return g.flags(cli.Calls(cmd, "StageSnapshot", "MergeSnapshot"))
 }
 
 // openToMerge opens a backup, or makes a temporary one of a stopped node's data directory.

@@ -24,6 +24,7 @@ import (
 func (a commands) snapshotRestore() *cobra.Command {
 	var r ceremony.RestoreSnapshotRequest
 	var yes bool
+	g := &collecting{commands: a, yes: &yes}
 	cmd := &cobra.Command{
 		Use: "restore FILE [SHARE...]", Short: "Replace the cluster's state with a backup", Args: cli.AtLeast("FILE"),
 		Long: `Restores a backup into the cluster it came from, or into a fresh one (do not run
@@ -54,7 +55,8 @@ To restore a fresh cluster from another machine, pass its init_token
 			}
 			defer closeFile()
 			a.announceBackup(s)
-			if r.KeyShares, err = a.keyShares(args[1:], s.Threshold); err != nil {
+			q := ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Drill: r.Drill, InitToken: r.InitToken}
+			if r.KeyShares, err = g.backupShares(cmd.Context(), c, args[1:], q, f, s.Threshold); err != nil {
 				return err
 			}
 			r.Proof, r.Revive = f.Proof, yes
@@ -69,7 +71,7 @@ To restore a fresh cluster from another machine, pass its init_token
 	f.BoolVar(&r.Drill, "drill", false, "do everything but the restore: the cluster stays as it is")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation, whatever is lost or comes back")
 	f.StringVar((*string)(&r.InitToken), "init-token", "", "the node's init_token, for a fresh cluster (LOCKSTEP_INIT_TOKEN)")
-	return cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot")
+	return g.flags(cli.Calls(cmd, "StageSnapshot", "RestoreSnapshot"))
 }
 
 func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {

@@ -47,13 +47,14 @@ type (
 		SealConfig []byte   `json:"seal_config,omitempty"` // of a backup: the record that shares are checked against
 		Drill      bool     `json:"drill,omitempty"`       // the shares count for a drill or a dry run only
 		Keys       []string `json:"keys,omitempty"`        // that a merge names
+		Secrets    []string `json:"secrets,omitempty"`     // that a merge names
 
 		InitToken redact.SensitiveString `json:"init_token,omitempty"` // while the cluster has no keys
 	}
 
 	// Collection is the key shares that were submitted for one ceremony so far.
 	Collection struct {
-		ID        string     `json:"collection_id,omitempty"` // cancels it; only holders of a share learn it
+		ID        string     `json:"collection_id,omitempty"` // cancels it; shown to holders and in the rekey status
 		Label     string     `json:"label,omitempty"`         // names it in the audit trail
 		Ceremony  Kind       `json:"ceremony"`
 		Terms     []Term     `json:"terms"`

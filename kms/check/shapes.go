@@ -274,6 +274,11 @@ var enumerations = map[reflect.Type]*Shape{
 	reflect.TypeFor[kms.CustomKeyStoreType]():     words(kms.CustomKeyStoreTypes),
 	reflect.TypeFor[kms.XksProxyConnectivity]():   words(kms.XksProxyConnectivities),
 	reflect.TypeFor[kms.ConnectionState]():        words(kms.ConnectionStates),
+
+	reflect.TypeFor[kms.Lock](): words([]kms.Lock{kms.LockNow, kms.LockLater, kms.LockConditional}),
+	reflect.TypeFor[ceremony.Kind](): words([]ceremony.Kind{ceremony.KindRekey, ceremony.KindRekeyFinish,
+		ceremony.KindRootAccessKey, ceremony.KindAutoUnsealAdd, ceremony.KindResetKeyPolicy, ceremony.KindRestore,
+		ceremony.KindMerge}),
 }
 
 func words[T ~string](all []T) *Shape {

@@ -97,11 +97,13 @@ func mayRekey(r *gate.Request) error {
 	case err != nil:
 		return err
 	case pending != nil:
-		return kms.Errorf(kms.CodeConflict, "The rekey %s is under way since %s: 'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
+		return kms.Errorf(kms.CodeConflict, "The rekey %s is under way since %s: "+
+			"'lockstep operator rekey finish' or 'lockstep operator rekey cancel' ends it.",
 			pending.ID, audit.Stamp(kms.Time(pending.Created)))
 	}
 	if staged := r.View.StagedAt(); staged > r.LogNow()-restorePause.Milliseconds() {
-		return kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. If that was given up, begin the rekey %d minutes later.",
+		return kms.Errorf(kms.CodeConflict, "A backup is being restored: parts of it came at %s. "+
+			"If that was given up, begin the rekey %d minutes later.",
 			audit.Stamp(kms.Time(staged)), int(restorePause.Minutes()))
 	}
 	return nil

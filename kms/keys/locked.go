@@ -30,7 +30,8 @@ var chosenKeys = []string{"aws:sourceip", "aws:securetransport", "aws:useragent"
 	"aws:tokenissuetime", "aws:federatedprovider", "kms:bypasspolicylockoutsafetycheck"}
 
 // endOfTime is later than the dates in policies, except for those that stand for never.
-var endOfTime = map[string][]string{"aws:currenttime": {"2999-01-01T00:00:00Z"}, "aws:epochtime": {"32472144000"}}
+var endOfTime = auth.FoldKeys(map[string][]string{
+	"aws:CurrentTime": {"2999-01-01T00:00:00Z"}, "aws:EpochTime": {"32472144000"}})
 
 // allowAll stands for the identity policies of everybody: the root of an account can always change those.
 var allowAll = sync.OnceValue(func() *policy.Document {
@@ -58,7 +59,8 @@ func listLockedKeys(r *gate.Request, q *kms.ListLockedKeysRequest) (any, error) 
 	}
 	s := &lockSearch{r: r, compiled: map[string]*policy.Document{}, found: []kms.LockedKey{}}
 	regions := slices.Sorted(maps.Keys(r.View.KeyRegions()))
-	for page := r.View.Accounts("", lockedPage); len(page) > 0; page = r.View.Accounts(page[len(page)-1].ID, lockedPage) {
+	v := r.View
+	for page := v.Accounts("", lockedPage); len(page) > 0; page = v.Accounts(page[len(page)-1].ID, lockedPage) {
 		for _, account := range page {
 			s.managers = nil
 			for _, region := range regions {

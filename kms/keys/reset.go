@@ -11,8 +11,8 @@ import (
 )
 
 // resetKeyPolicy gives a key the default policy without asking the policy that it has. A threshold of key shares stands
-// in for that: whoever has them could read the key from a backup anyway. It writes what PutKeyPolicy writes, so it needs
-// no level.
+// in for that: whoever has them could read the key from a backup anyway. It writes what PutKeyPolicy writes, so it
+// needs no level.
 func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change, error) {
 	if err := r.AllowAll(); err != nil {
 		return nil, err

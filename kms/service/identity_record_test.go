@@ -175,6 +175,8 @@ var responses = map[string]string{
 	"RotateKeyOnDemand":           "keyId",
 	"ScheduleKeyDeletion":         "deletionDate keyId keyState pendingWindowInDays",
 	"RestoreSnapshot":             "at index keys lost restored revived unreadable",
+	"ResetKeyPolicy":              "keyId",
+	"Release":                     "aheadSeconds held passed released",
 	"MergeSnapshot":               "added at left merged",
 	"Seal":                        "sealed unreachable",
 	"TagResource":                 "keyId",

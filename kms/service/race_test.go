@@ -284,6 +284,9 @@ func TestIdempotency(t *testing.T) {
 		{w.alice, kms.OpScheduleKeyDeletion, func() any { return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: ptr(8)} },
 			&kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: ptr(9)}},
 		{w.alice, kms.OpCancelKeyDeletion, byOther, &kms.KeyRequest{KeyID: key}},
+		{w.Root, kms.OpResetKeyPolicy, func() any {
+			return &kms.ResetKeyPolicyRequest{KeyID: key, KeyShares: []kms.SensitiveString{w.KeyShare()}}
+		}, &kms.ResetKeyPolicyRequest{KeyID: other, KeyShares: []kms.SensitiveString{w.KeyShare()}}},
 		{w.Root, kms.OpCreateAccount, func() any { return &kms.CreateAccountRequest{Name: "n"} }, &kms.CreateAccountRequest{Name: "m"}},
 		{w.Root, kms.OpDisableAccount, func() any { return &kms.AccountRequest{AccountID: bobID} }, &kms.AccountRequest{AccountID: aliceID}},
 		{w.Root, kms.OpPutSetting, func() any { return &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "5s"} },

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -30,6 +31,8 @@ type topic struct {
 	n         string // what is made beside the key is called
 	accessKey string // of the user of that name
 	webToken  string
+
+	share kms.SensitiveString // of the cluster
 }
 
 // right is how a right request of an operation is made.
@@ -227,6 +230,13 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpAddAutoUnseal: {request: func(*topic) any {
 		return &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
 	}},
+	kms.OpResetKeyPolicy: {
+		prepare: func(_ *testing.T, w *world, _ servicetest.Credentials, s *topic) { s.share = w.KeyShare() },
+		request: func(s *topic) any {
+			share := cmp.Or(s.share, "lockstep1qqq")
+			return &kms.ResetKeyPolicyRequest{KeyID: s.alias, KeyShares: []kms.SensitiveString{share}}
+		}},
+	kms.OpListLockedKeys:   {request: func(*topic) any { return &kms.ListLockedKeysRequest{} }},
 	kms.OpRemoveAutoUnseal: {request: func(*topic) any { return &ceremony.RemoveAutoUnsealRequest{Name: "file:a"} }},
 	kms.OpRekeyCancel:      {request: func(*topic) any { return &kms.Empty{} }},
 	kms.OpSaveSnapshot:     {request: func(*topic) any { return &ceremony.SaveSnapshotRequest{} }},

@@ -82,7 +82,8 @@ func (c *Collector) Cancel(ctx context.Context, id string) (*ceremony.Collection
 
 // Redeem returns the shares that a ticket stands for, and the label of their collection, if they were submitted for
 // these terms. The ticket stays valid until it is spent.
-func (c *Collector) Redeem(ctx context.Context, ticket string, t ceremony.Terms) ([]kms.SensitiveString, string, error) {
+func (c *Collector) Redeem(ctx context.Context, ticket string, t ceremony.Terms) (
+	[]kms.SensitiveString, string, error) {
 	r, err := c.askHolder(ctx, ticket, &request{Ticket: ticket, Terms: &t}, errNoTicket())
 	if err != nil {
 		return nil, "", err
@@ -199,7 +200,8 @@ func (c *Collector) serve(q *request) (r reply, err error) {
 	case q.Terms == nil:
 		c.end(one, "completed")
 	case !one.terms.Equal(*q.Terms):
-		return r, kms.Errorf(kms.CodeConflict, "The shares were collected for other terms (%s; %s). Nothing was changed.",
+		return r, kms.Errorf(kms.CodeConflict, "The shares were collected for other terms (%s; %s). "+
+			"Nothing was changed.",
 			one.terms.Kind, one.terms)
 	default:
 		r.Shares = one.shares()

@@ -19,6 +19,9 @@ func Between(least, most int, names ...string) cobra.PositionalArgs {
 		if len(args) < least {
 			return fmt.Errorf("%s is missing", names[len(args)])
 		}
+		if len(args) > most && HasShare(args[most]) {
+			return fmt.Errorf("there is an argument too many: a key share, after %d others", most)
+		}
 		if len(args) > most {
 			return fmt.Errorf("there is an argument too many: %q", args[most])
 		}

@@ -38,7 +38,8 @@ func judgeLockedKeys(ctx context.Context, r *status.Report, c *client.Client) (h
 	all, err := LockedKeys(ctx, c)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		hidden = append(hidden, "whether every key can be managed: that takes longer; run 'lockstep operator locked-keys'")
+		hidden = append(hidden,
+			"whether every key can be managed: that takes longer; run 'lockstep operator locked-keys'")
 	case err != nil:
 		hidden = append(hidden, "whether every key can be managed: "+cli.OneLine(err))
 	}

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"context"
+
+	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// RestoreSnapshot implements gate.Cluster. It is the Keeper's, and also takes a ticket for the key shares.
+func (n *node) RestoreSnapshot(ctx context.Context, q *ceremony.RestoreSnapshotRequest) (
+	*ceremony.RestoreSnapshotAnswer, uint64, error) {
+	shares, spend, err := n.redeemBackup(ctx, q.KeyShares,
+		ceremony.CollectRequest{Ceremony: ceremony.KindRestore, Proof: q.Proof, Drill: q.Drill})
+	if err != nil {
+		return nil, 0, err
+	}
+	redeemed := *q
+	redeemed.KeyShares = shares
+	answer, index, err := n.Keeper.RestoreSnapshot(ctx, &redeemed)
+	if err == nil && (answer.Restored || q.Drill) { // Otherwise the caller may come back to agree.
+		spend()
+	}
+	return answer, index, err
+}
+
+// ReadStaged implements gate.Cluster. It is the Keeper's, and also takes a ticket for the key shares.
+func (n *node) ReadStaged(ctx context.Context, q *ceremony.MergeSnapshotRequest,
+	read func(*catalog.View) (keep bool, err error)) (uint64, error) {
+	shares, spend, err := n.redeemBackup(ctx, q.KeyShares, ceremony.CollectRequest{
+		Ceremony: ceremony.KindMerge, Proof: q.Proof, Drill: q.DryRun, Keys: q.Keys, Secrets: q.Secrets})
+	if err != nil {
+		return 0, err
+	}
+	redeemed := *q
+	redeemed.KeyShares = shares
+	return n.Keeper.ReadStaged(ctx, &redeemed, func(backup *catalog.View) (keep bool, err error) {
+		if keep, err = read(backup); err == nil && !keep {
+			spend()
+		}
+		return keep, err
+	})
+}
