@@ -14,6 +14,8 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/kms/redact"
 )
 
 // What programs written against release2 may use. It compiles as long as they do.

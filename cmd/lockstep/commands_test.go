@@ -239,8 +239,9 @@ func useCommands() map[string]commandTest {
 // Every command sends what it was told, prints a table and JSON, and ends with 1 when it is refused.
 func TestClientCommands(t *testing.T) {
 	// TestSeal, TestTail, snapshot_test.go
-	called := map[*kms.Operation]bool{kms.OpSeal: true, kms.OpSaveSnapshot: true, kms.OpStageSnapshot: true, kms.OpRestoreSnapshot: true,
-		kms.OpMergeSnapshot: true}
+	called := map[*kms.Operation]bool{kms.OpSeal: true, kms.OpSaveSnapshot: true, kms.OpStageSnapshot: true,
+		kms.OpRestoreSnapshot: true,
+		kms.OpMergeSnapshot:   true}
 	ran := map[string]bool{"lockstep operator seal": true, "lockstep audit tail": true, "lockstep operator snapshot save": true}
 	ran["lockstep volume open"] = true // volume_linux_test.go
 	root := newRootCommand(cli.SystemStreams())

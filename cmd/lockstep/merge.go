@@ -63,7 +63,8 @@ secret that was destroyed on purpose comes back only if you name it.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&r.Keys, "key", nil, "merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
+	f.StringArrayVar(&r.Keys, "key", nil,
+		"merge only this `KEY` (id, ARN or alias) and the secrets under it; repeatable")
 	f.StringArrayVar(&r.Secrets, "secret", nil, "merge only the secret of this `NAME` or ARN; repeatable")
 	f.BoolVar(&r.DryRun, "dry-run", false, "list what would be added, and change nothing")
 	f.BoolVar(&r.Yes, "yes", false, "do not ask for confirmation")
@@ -132,7 +133,8 @@ func (a commands) merge(ctx context.Context, c *client.Client, f *backup.File, r
 		r.DryRun = true // A dry run forgets what was staged.
 		_, dropped := c.MergeSnapshot(ctx, r, client.WaitAll(0))
 		if err == nil {
-			err = fmt.Errorf("nothing was changed: the merge would add this (%s); --dry-run lists it, --yes agrees to it",
+			err = fmt.Errorf("nothing was changed: the merge would add this (%s); "+
+				"--dry-run lists it, --yes agrees to it",
 				summary(answer.Added, answer.OthersAdded))
 		}
 		return nil, errors.Join(err, dropped)
@@ -158,6 +160,7 @@ func mergedRows(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 	}
 	mergeDifferences(w, answer, added)
 	if answer.Merged && len(answer.Added) > 0 {
-		fmt.Fprint(w, "\nA key that came back is disabled. Review its policy, then enable it:\n  lockstep key enable KEY\n")
+		fmt.Fprint(w, "\nA key that came back is disabled. Review its policy, then enable it:\n"+
+			"  lockstep key enable KEY\n")
 	}
 }

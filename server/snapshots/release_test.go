@@ -26,7 +26,6 @@ func TestNoBackupBeforeRelease(t *testing.T) {
 		if files, err := os.ReadDir(dir); err != nil || len(files) != want || s.State().AwaitsRelease != waits {
 			t.Errorf("want %d backups: %v, %v, %+v", want, files, err, s.State())
 		}
-		_, err := w.keeper.ReleaseRestored(t.Context())
-		w.must(err)
+		w.release()
 	}
 }

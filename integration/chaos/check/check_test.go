@@ -129,14 +129,15 @@ func TestWhatExcusesALostKey(t *testing.T) {
 		History
 		want Rule
 	}{
-		"nothing":            {History{}, Kept},
-		"a restore":          {History{Ops: ops("1 backup; 4 restore")}, Kept},
-		"only asked for":     {History{Deletions: []Deletion{asked}}, Kept},
-		"waited out":         {History{Deletions: []Deletion{asked}, Waits: waited}, ""},
-		"waited too little":  {History{Deletions: []Deletion{asked}, Waits: []time.Duration{6 * day}}, Kept},
-		"cancelled in time":  {History{Deletions: []Deletion{asked, cancelled}, Waits: waited}, Kept},
-		"asked for again":    {History{Deletions: []Deletion{asked, cancelled, asked}, Waits: waited}, ""},
-		"another key":        {History{Deletions: []Deletion{{"j", Scheduled, s}, {"j", Agreed, s}}, Waits: waited}, Kept},
+		"nothing":           {History{}, Kept},
+		"a restore":         {History{Ops: ops("1 backup; 4 restore")}, Kept},
+		"only asked for":    {History{Deletions: []Deletion{asked}}, Kept},
+		"waited out":        {History{Deletions: []Deletion{asked}, Waits: waited}, ""},
+		"waited too little": {History{Deletions: []Deletion{asked}, Waits: []time.Duration{6 * day}}, Kept},
+		"cancelled in time": {History{Deletions: []Deletion{asked, cancelled}, Waits: waited}, Kept},
+		"asked for again":   {History{Deletions: []Deletion{asked, cancelled, asked}, Waits: waited}, ""},
+		"another key": {History{Deletions: []Deletion{{"j", Scheduled, s}, {"j", Agreed, s}}, Waits: waited},
+			Kept},
 		"agreed by name":     {History{Deletions: []Deletion{asked, {"k", Agreed, 2 * s}}}, ""},
 		"on no backup":       {History{Disasters: []Disaster{{s, 4 * s}}}, ""},
 		"on the last backup": {History{Disasters: []Disaster{{3 * s, 4 * s}}}, Kept},
