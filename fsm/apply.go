@@ -16,6 +16,10 @@ const (
 // begin takes the index and the time of a command.
 func (s *state) begin(index uint64, stamp int64) {
 	s.index = index
+	if s.level >= ClockLevel && stamp-s.logTime > ClockSlack {
+		// The clocks may have jumped. Then no time has passed for a caller who retries.
+		s.restampMemos(func(int64) int64 { return stamp })
+	}
 	s.logTime = max(s.logTime, stamp)
 	s.expire()
 }

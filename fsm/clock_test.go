@@ -96,6 +96,29 @@ func TestLogTimeIsSetBack(t *testing.T) {
 	}
 }
 
+// A retry that comes seconds after its first try is recognized, although the clocks have jumped in between.
+func TestRetryMemoryOutlastsAJump(t *testing.T) {
+	for level, remembered := range map[uint32]bool{ClockLevel - 1: false, ClockLevel: true} {
+		n := newNode(t)
+		first := txn(1, taken(level, 1), key("a", 1))
+		n.commit(Applied, first)
+		n.now += 8 * day
+		n.commit(Applied, txn(2, key("b", 1)))
+		if _, is := n.View().Txn(first.ID, first.Request); is != remembered {
+			t.Errorf("at level %d it is remembered: %v", level, is)
+		}
+		read, err := VerifySnapshot(bytes.NewReader(persist(t, n.FSM)))
+		if err != nil || read.Digest() != n.View().Digest() {
+			t.Errorf("at level %d the digest is not that of the state: %v", level, err)
+		}
+		n.now += LongMemory
+		n.commit(Applied, txn(3, key("c", 1)))
+		if _, is := n.View().Txn(first.ID, first.Request); is {
+			t.Errorf("at level %d it is never forgotten", level)
+		}
+	}
+}
+
 func TestHoldsBelowTheLevelOfTheClock(t *testing.T) {
 	n := newNode(t)
 	n.commit(Applied, txn(1, taken(ClockLevel-1, 1), key("a", 1)))

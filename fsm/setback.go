@@ -34,14 +34,19 @@ func (s *state) setBack(now int64) {
 			return true
 		})
 	}
+	s.restampMemos(func(stamp int64) int64 { return min(stamp, now) })
+}
+
+// restampMemos gives every remembered transaction another stamp. The function must keep the order of stamps.
+func (s *state) restampMemos(to func(stamp int64) int64) {
 	queues := s.queues
 	s.queues = [2]queue{}
 	for _, q := range queues {
 		q.all(func(m *memo) bool {
 			s.sum.sub(s.hashMemo(m))
-			lowered := *m
-			lowered.stamp = min(m.stamp, now)
-			s.remember(&lowered)
+			moved := *m
+			moved.stamp = to(m.stamp)
+			s.remember(&moved)
 			return true
 		})
 	}
