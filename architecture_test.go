@@ -157,9 +157,10 @@ var imports = map[string][]string{
 	"integration/freeport":    {},
 	"integration/released":    {},
 
-	"integration/netns":           {},
-	"integration/simnet":          {},
-	"integration/chaos":           {"api/client", "backup", "integration/chaos/check", "kms", "kms/ceremony", "server/offline", "transport"},
+	"integration/netns":  {},
+	"integration/simnet": {},
+	"integration/chaos": {"api/client", "backup", "integration/chaos/check", "kms", "kms/ceremony",
+		"fsm", "server/offline", "transport"},
 	"integration/chaos/check":     {},
 	"integration/chaos/plant":     {"integration/chaos/check"},
 	"integration/chaos/processes": {"*"},

@@ -156,7 +156,15 @@ func TestDeletionsAreHeld(t *testing.T) {
 			if _, err := s.Client().Seal(background(s.t), &kms.SealRequest{Cluster: true}); err != nil {
 				s.t.Fatal(err)
 			}
+			before, err := s.Client().Health(background(s.t))
+			check(s.t, err)
 			s.passed.Add(int64(8 * wholeDay))
+			s.Eventually(30*time.Second, "a checkpoint by the sealed leader", func(ctx context.Context) error {
+				if h, err := s.Client().Health(ctx); err != nil || h.AppliedIndex == before.AppliedIndex {
+					return notYet("%+v, %v", h, err)
+				}
+				return nil
+			})
 			s.Unseal()
 			s.inStep()
 		}, gap},

@@ -19,7 +19,7 @@ import (
 func TestOneDirectoryIsLeft(t *testing.T) {
 	t.Parallel()
 	commands := inlineCommands(t, "operations/lost-majority.md", "Recovering from one node")
-	if len(commands) != 3 {
+	if len(commands) != 5 {
 		t.Fatalf("the page has %q", commands)
 	}
 	findLatest, compare, recoverOne := commands[0], commands[1], commands[2]
@@ -94,6 +94,10 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 	}
 	voters(t, c, c.Nodes...)
 	oneCluster(t, c)
+	release, merge := commands[3], commands[4]
+	o := operator{t, c, t.TempDir(), nil}
+	o.must(nil, release...)
+	o.must(nil, append(merge[:len(merge)-1], other)...)
 	for _, key := range []string{early, late} {
 		if err := roundTrip(background(t), key, left.Client(), behind.Client()); err != nil {
 			t.Error(err)

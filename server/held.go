@@ -28,8 +28,7 @@ func (n *node) awaitsRelease() string {
 	switch held := n.heldDeletions(); {
 	case v.Held():
 		says = append(says, "the cluster was restored from a backup, and no key is rotated or deleted by itself "+
-			"before "+
-			releaseCommand)
+			"before "+releaseCommand)
 	case held > 0:
 		why := "the clocks jumped or the cluster was off or sealed during their waiting period"
 		if n.replica.Seen(v).Recovered > 0 {

@@ -394,12 +394,11 @@ func TestMethodsAgainstTheDoor(t *testing.T) {
 		}
 		args := []reflect.Value{reflect.ValueOf(context.Background())}
 		want := op.NewRequest()
-		if op.RequestType().NumField() > 0 {
-			fill(reflect.ValueOf(want).Elem())
-			args = append(args, reflect.ValueOf(want))
-		}
 		if op == kms.OpSaveSnapshot {
 			args = append(args, reflect.ValueOf(io.Discard))
+		} else if op.RequestType().NumField() > 0 {
+			fill(reflect.ValueOf(want).Elem())
+			args = append(args, reflect.ValueOf(want))
 		}
 		out := methods.Method(i).Call(args)
 		if err := out[len(out)-1]; !err.IsNil() {

@@ -30,6 +30,9 @@ func TestDryRun(t *testing.T) {
 		if _, ok := op.RequestType().FieldByName("DryRun"); !ok {
 			continue
 		}
+		if op.Resource == kms.ResourceCluster { // The dry run of a ceremony answers with its plan, unlike AWS's.
+			continue
+		}
 		has[op.Name] = true
 		t.Run(op.Name, func(t *testing.T) {
 			w := newWorld(t, twoRegions)

@@ -72,7 +72,8 @@ const wanted = "public key of age (age1...) or SSH (ssh-ed25519, ssh-rsa of 2048
 
 // keyStart finds where a key begins, also inside a line: files without a final newline run together, and the second
 // key would pass for a part of the first one's comment.
-var keyStart = regexp.MustCompile(`(?:sk-)?(?:ssh|ecdsa)-(?:ed25519|rsa|dss|sha2)[-@.a-z0-9]*[ \t]+AAAA|age1[a-z0-9]{58,}`)
+var keyStart = regexp.MustCompile(
+	`(?:sk-)?(?:ssh|ecdsa)-(?:ed25519|rsa|dss|sha2)[-@.a-z0-9]*[ \t]+AAAA|age1[a-z0-9]{58,}`)
 
 // Lines returns the keys in a text, which has one on each line; blank lines and those that begin with # are skipped.
 // The error continues a sentence about the text and never quotes it, since it may hold a private key.

@@ -65,17 +65,17 @@ func TestEvents(t *testing.T) {
 	f.opened.sealed.Store(true)
 	c.pass(testBound)
 	c.until("the sealed node looks", func() bool { return f.r.Lease() != nil })
-	f.opened.sealed.Store(false)
-	c.until("the node has a lease", func() bool { return f.r.Lease() == nil })
-	if now := f.heard.of(lease...); now != before {
-		t.Errorf("a sealed node tells of its lease: %s, and before %s", now, before)
-	}
-
+	// One goroutine tells of clock and lease, so after these events it has seen the node sealed.
 	clock := []string{EventClockOff, EventClockWell}
 	f.clock.wall.Add(int64(time.Hour))
 	c.tells(f, EventClockOff, clock...)
 	f.clock.wall.Add(-int64(time.Hour))
 	c.tells(f, EventClockWell, clock...)
+	f.opened.sealed.Store(false)
+	c.until("the node has a lease", func() bool { return f.r.Lease() == nil })
+	if now := f.heard.of(lease...); now != before {
+		t.Errorf("a sealed node tells of its lease: %s, and before %s", now, before)
+	}
 
 	disk := []string{EventDiskTrouble, EventDiskWell}
 	leader := c.leader()
