@@ -19,7 +19,11 @@ func listDifferences(w io.Writer, heading string, all []ceremony.Difference, oth
 	}
 	fmt.Fprintf(w, "\n%s\n", heading)
 	for _, d := range all {
-		if name := "  " + d.What + " " + cli.Cell(d.Name); len(name)+len(d.How) < 80 {
+		name := "  " + d.What + " " + cli.Cell(d.Name)
+		if len(name) > 80 && strings.HasPrefix(d.Name, "arn:") { // An ARN says itself what it names.
+			name = "  " + cli.Cell(d.Name)
+		}
+		if len(name)+len(d.How) < 80 {
 			fmt.Fprintln(w, name, cli.Cell(d.How))
 		} else {
 			fmt.Fprintf(w, "%s\n    %s\n", name, cli.Cell(d.How))

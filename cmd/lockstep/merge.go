@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -159,7 +160,9 @@ func mergedRows(w io.Writer, answer *ceremony.MergeSnapshotAnswer) {
 		cli.Row(w, "DAMAGED", numbered(answer.Unreadable, "record")+" of the backup cannot be opened")
 	}
 	mergeDifferences(w, answer, added)
-	if answer.Merged && len(answer.Added) > 0 {
+	fmt.Fprint(w, "\nUsers, roles, policies, settings and aliases of existing keys are not merged.\n")
+	isKey := func(d ceremony.Difference) bool { return d.What == "key" }
+	if answer.Merged && slices.ContainsFunc(answer.Added, isKey) {
 		fmt.Fprint(w, "\nA key that came back is disabled. Review its policy, then enable it:\n"+
 			"  lockstep key enable KEY\n")
 	}

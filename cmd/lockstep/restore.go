@@ -87,14 +87,20 @@ func restoredRows(w io.Writer, answer *ceremony.RestoreSnapshotAnswer) {
 	if !answer.Restored {
 		return
 	}
-	if answer.PreviousState != "" {
-		fmt.Fprintf(w, "\nThe state before the restore is saved on %s until %s. It opens with\n"+
-			"the key shares that were valid until now. To get its keys and secrets back:\n"+
-			"  lockstep operator snapshot merge %s\n",
-			answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly), shellWord(answer.PreviousState))
-	}
 	fmt.Fprint(w, "\nNext, unseal with the backup's shares, then resume rotations and deletions:\n"+
 		"  lockstep operator unseal --cluster\n  lockstep operator snapshot release\n")
+	if answer.PreviousState == "" {
+		return
+	}
+	fmt.Fprintf(w, "\nThe state before the restore is saved on %s until %s.\n"+
+		"It opens with the key shares that were valid until now. Once unsealed, restore\n"+
+		"it to undo everything, or merge it to get its keys and secrets back:\n"+
+		"  lockstep operator snapshot merge %s\n",
+		answer.PreviousStateNode, answer.PreviousStateUntil.Format(time.DateOnly), shellWord(answer.PreviousState))
+	if len(answer.Lost) == 0 {
+		fmt.Fprint(w, "\nThis restore lost nothing. What an earlier one lost is in the state that it\n"+
+			"saved; 'lockstep operator destruction status' lists them all.\n")
+	}
 }
 
 // shellWord quotes a path if a shell would otherwise split or expand it.
@@ -134,7 +140,7 @@ func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File,
 		if err != nil || answer.Restored || r.Drill {
 			return answer, err
 		}
-		question := "This replaces the state of the running cluster. Type yes to restore: "
+		question := "This saves the present state, replaces it, and seals every node.\nType yes to restore: "
 		if r.Agreed != "" {
 			question = "The list has changed meanwhile; on a busy cluster use --yes.\n" + question
 		}
