@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue { // clusters wait most of the time
-		perProcessor := rounds(6, 2) // With the tag long, loads run at full speed.
+		perProcessor := rounds(4, 2) // With the tag long, loads run at full speed.
 		_ = parallel.Value.Set(strconv.Itoa(min(perProcessor*runtime.GOMAXPROCS(0), 24)))
 	}
 	debug.SetGCPercent(400)

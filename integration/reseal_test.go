@@ -55,7 +55,8 @@ func TestOldKeysGo(t *testing.T) {
 		return err
 	})
 	for _, n := range s.Nodes {
-		answer, err := n.Client().Decrypt(ctx, &kms.DecryptRequest{CiphertextBlob: e.CiphertextBlob})
+		n.WaitServing() // The days that passed have ended its lease.
+		answer, err := n.Client().Decrypt(background(t), &kms.DecryptRequest{CiphertextBlob: e.CiphertextBlob})
 		if err != nil || string(answer.Plaintext) != "before" {
 			t.Errorf("%s: %v", n.Name, err)
 		}

@@ -186,8 +186,9 @@ func TestRecover(t *testing.T) {
 	c.start()
 	c.settled()
 	for _, n := range c.nodes {
-		if err := n.r.Confirm(context.Background()); err != nil || !c.has(n, "kept") {
-			t.Fatalf("%s: %v", n.name, err)
+		c.until(n.name+" is confirmed", func() bool { return n.r.Confirm(context.Background()) == nil })
+		if !c.has(n, "kept") {
+			t.Fatalf("%s lacks what was kept", n.name)
 		}
 	}
 }

@@ -248,8 +248,14 @@ func TestOldTombstonesAreDropped(t *testing.T) {
 		t.Fatalf("%d tombstones, want 1 that is too young to drop", n)
 	}
 	c.pass(8 * 24 * time.Hour)
+	gaps := 0
 	c.until("the tombstone is dropped", func() bool {
-		n, _ := c.leader().opened.f.View().Tombstones()
+		v := c.leader().opened.f.View()
+		if noted := len(v.Clock().Gaps); noted > gaps { // Days in which an election falls do not count.
+			gaps = noted
+			c.pass(8 * 24 * time.Hour)
+		}
+		n, _ := v.Tombstones()
 		return n == 0
 	})
 }
