@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
 const (
@@ -121,7 +121,7 @@ func (s *FileSink) pack(plain file, size int64, to string) error {
 		return err
 	}
 	written := &synced{file: out}
-	err = pack.Write(written, io.NewSectionReader(plain, 0, size), size, s.pause)
+	err = seekgzip.Write(written, io.NewSectionReader(plain, 0, size), size, s.pause)
 	if err == nil {
 		err = out.Sync()
 	}
@@ -159,7 +159,7 @@ func (s *FileSink) compare(plain file, size int64, path string) error {
 	if err != nil {
 		return err
 	}
-	text, err := pack.New(f, info.Size())
+	text, err := seekgzip.New(f, info.Size())
 	if err != nil {
 		return err
 	}
@@ -222,7 +222,7 @@ func (s *FileSink) compressed(path string) bool {
 	if err != nil {
 		return false
 	}
-	text, err := pack.New(f, info.Size())
+	text, err := seekgzip.New(f, info.Size())
 	if err != nil {
 		return false
 	}

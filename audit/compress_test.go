@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 	"github.com/lockstep-kms/lockstep/audit/verify"
 )
 
@@ -169,7 +169,7 @@ func TestCompressedFileIsCompared(t *testing.T) {
 	paths, texts := rotated(t, path, 5)
 	packed := func(text string) []byte {
 		var b bytes.Buffer
-		must(t, pack.Write(&b, strings.NewReader(text), int64(len(text)), func() error { return nil }))
+		must(t, seekgzip.Write(&b, strings.NewReader(text), int64(len(text)), func() error { return nil }))
 		return b.Bytes()
 	}
 	other := strings.Replace(texts[paths[0]], "xxx", "xyx", 1)
@@ -370,7 +370,7 @@ func TestShippedFilesGo(t *testing.T) {
 // asFile has the verification read a file, which may be compressed.
 func asFile(path string) verify.File {
 	return verify.File{Name: path, Open: func() (io.ReadCloser, error) {
-		f, err := pack.Open(path)
+		f, err := seekgzip.Open(path)
 		if err != nil {
 			return nil, err
 		}

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
 const (
@@ -113,7 +113,7 @@ func (e ended) ReadAt(b []byte, off int64) (int, error) {
 
 // rangeOf returns the first and the last place in the chain that a file has; zero values when it has none.
 func rangeOf(path string) (first chain.Link, last Found, err error) {
-	f, err := pack.Open(path)
+	f, err := seekgzip.Open(path)
 	if err != nil {
 		return first, last, err
 	}
@@ -131,7 +131,7 @@ func rangeOf(path string) (first chain.Link, last Found, err error) {
 
 // beginning returns the first place in the chain that can be read of a damaged file; 0 when there is none.
 func beginning(path string) uint64 {
-	f, err := pack.Open(path)
+	f, err := seekgzip.Open(path)
 	if err != nil {
 		return 0
 	}

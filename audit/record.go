@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // Bounds of what a record says in a caller's words, in bytes as they stand in the line, where an escaped character takes six: of a

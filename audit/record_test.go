@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 func sample() *Record {

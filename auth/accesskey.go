@@ -4,7 +4,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 // Shapes of an access key. The id is "AKIA" and 16 characters of A-Z and 2-7 (80 bits); the secret

@@ -9,8 +9,8 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // The types of principals that are no identity of their own, as CloudTrail's userIdentity.type has them.

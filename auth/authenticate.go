@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/sigv4"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // maxBasic bounds the decoded user-pass of a Basic header. An access key id and its secret have 64

@@ -20,7 +20,7 @@ var imported = []string{
 	"bytes", "cmp", "container/heap", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors",
 	"fmt", "io", "log/slog", "math", "math/bits", "slices", "strconv", "strings", "sync", "sync/atomic",
 	"github.com/hashicorp/raft", "github.com/tidwall/btree", "github.com/lockstep-kms/lockstep/storage",
-	"github.com/lockstep-kms/lockstep/ahead", // it uses goroutines, but yields in order
+	"github.com/lockstep-kms/lockstep/internal/parallel", // it uses goroutines, but yields in order
 }
 
 // waiting is the files of which nothing is called by apply but to wake who waits: only they may

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lockstep-kms/lockstep/ahead"
+	"github.com/lockstep-kms/lockstep/internal/parallel"
 )
 
 // A snapshot is
@@ -215,7 +215,7 @@ func readSnapshot(r io.Reader, limit int, keep func(Kind, *entry) *entry) (*stat
 			more = yield(s) && more
 		}
 	}
-	for s := range ahead.Map(sections, (*section).decode) {
+	for s := range parallel.Map(sections, (*section).decode) {
 		if err := rs.take(s); err != nil {
 			return nil, fmt.Errorf("%w: section %d: %w", ErrSnapshot, s.number, err)
 		}

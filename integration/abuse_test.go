@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -202,7 +202,7 @@ func (r *realm) replays(t *testing.T) {
 }
 
 // copyOf is a copy of a signed request as somebody sends it who has seen it, with a change.
-func copyOf(t *testing.T, n *cluster.Node, first *http.Request, body string, change func(*http.Request)) *http.Request {
+func copyOf(t *testing.T, n *testcluster.Node, first *http.Request, body string, change func(*http.Request)) *http.Request {
 	t.Helper()
 	h := request{method: first.Method, path: first.URL.Path, body: body, header: first.Header}.unsigned(t, n)
 	h.Host = first.URL.Host
@@ -218,7 +218,7 @@ func (r *realm) tokens(t *testing.T) {
 	if token[middle] == 'A' {
 		flipped = "B"
 	}
-	bearer := func(n *cluster.Node, token string) answer {
+	bearer := func(n *testcluster.Node, token string) answer {
 		h := request{method: "POST", path: "/v1/keys/" + r.key + "/encrypt", body: `{"plaintext":"eA=="}`}.unsigned(t, n)
 		h.Header.Set("Authorization", "Bearer "+token)
 		return send(t, h)

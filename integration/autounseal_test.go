@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -17,9 +17,9 @@ import (
 // cut all unseal by themselves; after an operator has sealed the cluster none does, also one that did not run then, until key shares did.
 func TestAutoUnseal(t *testing.T) {
 	t.Parallel()
-	other := cluster.Start(t, cluster.Options{Nodes: 1})
+	other := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	key, file := createKey(t, other.Client(), "unseals another cluster"), filepath.Join(t.TempDir(), "unseal.key")
-	r := &rekeying{t: t, c: cluster.Start(t, cluster.Options{Processes: true,
+	r := &rekeying{t: t, c: testcluster.Start(t, testcluster.Options{Processes: true,
 		Env: []string{"AWS_ACCESS_KEY_ID=backups", "AWS_SECRET_ACCESS_KEY=elsewhere", "LOCKSTEP_AUTO_UNSEAL_AWS_ENDPOINT_URL_KMS=" + other.Nodes[0].APIAddr,
 			"LOCKSTEP_AUTO_UNSEAL_AWS_ACCESS_KEY_ID=" + other.AccessKeyID, "LOCKSTEP_AUTO_UNSEAL_AWS_SECRET_ACCESS_KEY=" + other.SecretAccessKey},
 		Config: func(i int, c *server.Config) {
@@ -41,7 +41,7 @@ func TestAutoUnseal(t *testing.T) {
 	r.done(strings.ReplaceAll(pageBlock(t, page, "## Setting it up")[0], "/etc/lockstep/unseal.key", file), nil)
 	unsealState(r.c, nodes[0], ceremony.AutoUnsealMissing)
 	add := pageBlock(t, page, "that the nodes name:")
-	for _, n := range []*cluster.Node{nodes[0], nodes[2]} {
+	for _, n := range []*testcluster.Node{nodes[0], nodes[2]} {
 		r.done(add[0]+" --addr "+n.APIAddr, r.c.Shares)
 	}
 	if said := r.done(add[1], nil); strings.Count(said, "yes") != 2 || !strings.Contains(said, "aws-kms:arn:aws:kms:us-east-1:000000000000:key/"+key) {
@@ -90,7 +90,7 @@ func TestAutoUnseal(t *testing.T) {
 }
 
 // unsealState waits until the health of a node has this auto_unseal.
-func unsealState(c *cluster.Cluster, n *cluster.Node, want ceremony.AutoUnseal) {
+func unsealState(c *testcluster.Cluster, n *testcluster.Node, want ceremony.AutoUnseal) {
 	c.TB.Helper()
 	c.Eventually(time.Minute, n.Name+" to say "+string(want), func(ctx context.Context) error {
 		h, err := n.Client().Health(ctx)

@@ -15,13 +15,13 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // queries speaks AWS's query protocol to the nodes of a cluster, each request to the next one.
 type queries struct {
-	c    *cluster.Cluster
+	c    *testcluster.Cluster
 	next *atomic.Int64
 	who  credentials
 }
@@ -111,7 +111,7 @@ func (q queries) refused(t *testing.T, status int, code, service, action string,
 // TestQueryProtocol tells one story through STS and IAM, each request to another node: what one wrote every other has.
 func TestQueryProtocol(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	root := queries{c, new(atomic.Int64), credentials{c.AccessKeyID, c.SecretAccessKey, ""}}
 	account := c.Nodes[0].Config.OperatorAccountID
 	iam := "arn:aws:iam::" + account + ":"

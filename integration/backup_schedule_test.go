@@ -6,31 +6,31 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/backup/place"
-	"github.com/lockstep-kms/lockstep/backup/place/s3test"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
 )
 
 // TestScheduledBackupRestores loses every disk of a cluster that backs itself up, and restores it by the commands of the page.
 func TestScheduledBackupRestores(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	backsItselfUp(t, 3, dir, place.Directory{Path: dir}, nil)
+	backsItselfUp(t, 3, dir, store.Directory{Path: dir}, nil)
 }
 
 func TestScheduledBackupInBucketRestores(t *testing.T) {
 	t.Parallel()
 	s := s3test.Start(t)
-	to := place.Scheme + s3test.Bucket + "/prod"
-	b, err := place.NewBucket(to, s.Getenv)
+	to := store.Scheme + s3test.Bucket + "/prod"
+	b, err := store.NewBucket(to, s.Getenv)
 	check(t, err)
 	backsItselfUp(t, 1, to, b, s.Env())
 }
 
-func backsItselfUp(t *testing.T, nodes int, to string, p place.Place, env []string) {
-	c := cluster.Start(t, cluster.Options{Nodes: nodes, Processes: true, TLS: true, Env: env,
+func backsItselfUp(t *testing.T, nodes int, to string, p store.Place, env []string) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: nodes, Processes: true, TLS: true, Env: env,
 		Config: func(_ int, c *server.Config) { c.Backup.Schedule, c.Backup.To = 24*time.Hour, to }})
 	backups := func(want int) (names []string) {
 		t.Helper()

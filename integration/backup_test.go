@@ -17,7 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
@@ -26,7 +26,7 @@ import (
 // operator runs commands of the program as the operator of a cluster does, with the shares as standard input.
 type operator struct {
 	t   *testing.T
-	c   *cluster.Cluster
+	c   *testcluster.Cluster
 	dir string   // in which they run
 	env []string // beside what leads to the cluster
 }
@@ -37,7 +37,7 @@ func (o operator) run(into any, args ...string) (problem string, err error) {
 	for _, n := range o.c.Nodes {
 		addrs = append(addrs, n.APIAddr)
 	}
-	cmd := exec.CommandContext(o.t.Context(), cluster.Binary(o.t), append(args, "--output", "json")...)
+	cmd := exec.CommandContext(o.t.Context(), testcluster.Binary(o.t), append(args, "--output", "json")...)
 	cmd.Env = append(append(os.Environ(), o.env...), "LOCKSTEP_ADDR="+strings.Join(addrs, ","), "LOCKSTEP_CACERT="+o.c.CACert(),
 		"LOCKSTEP_ACCESS_KEY_ID="+o.c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+o.c.SecretAccessKey)
 	cmd.Dir = o.dir
@@ -88,7 +88,7 @@ func (s *transcript) withoutSessions() *transcript {
 // everything that was made before is there, and every ciphertext decrypts.
 func TestAllDisksAreLost(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true, TLS: true, Config: worldly})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, TLS: true, Config: worldly})
 	o := operator{t, c, t.TempDir(), nil}
 	w := newWorld(t, c, oidctest.New(t))
 	key := createKey(t, c.Client(), "under load")
@@ -152,13 +152,13 @@ func TestAllDisksAreLost(t *testing.T) {
 // the init_token, and a node that has none refuses everyone.
 func TestRestoreNeedsInitToken(t *testing.T) {
 	t.Parallel()
-	old := rekeyingOf(t, cluster.Options{Nodes: 1})
+	old := rekeyingOf(t, testcluster.Options{Nodes: 1})
 	file := filepath.Join(t.TempDir(), "backup")
 	old.done("lockstep operator snapshot save "+file, nil)
 	old.c.Stop()
 
 	for _, token := range []string{"", "the-token-of-the-configuration"} {
-		c := cluster.Start(t, cluster.Options{Nodes: 1, Empty: true, Config: func(_ int, c *server.Config) { c.InitToken = token }})
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, c *server.Config) { c.InitToken = token }})
 		node, err := url.Parse(c.Leader().APIAddr)
 		check(t, err)
 		proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(node)) // it adds X-Forwarded-For
@@ -188,11 +188,11 @@ func TestRestoreNeedsInitToken(t *testing.T) {
 // would be a majority of the old cluster.
 func TestDirectoriesOfBeforeARestore(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	o := operator{t, c, t.TempDir(), nil}
 	createKey(t, c.Client(), "in the backup")
 	o.must(nil, "operator", "snapshot", "save", "lockstep.backup")
-	swap := func(n *cluster.Node, away, back string) {
+	swap := func(n *testcluster.Node, away, back string) {
 		t.Helper()
 		check(t, n.Stop())
 		check(t, os.Rename(n.DataDir(), n.DataDir()+away))
@@ -263,7 +263,7 @@ func TestDirectoriesOfBeforeARestore(t *testing.T) {
 // no node goes on with the state before.
 func TestGoingBack(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	o := operator{t, c, t.TempDir(), nil}
 	leaked, used := createKey(t, c.Client(), "leaked"), createKey(t, c.Client(), "used")
 	file := filepath.Join(t.TempDir(), "backup")
@@ -330,7 +330,7 @@ func TestBackupOfRelease1(t *testing.T) {
 	t.Parallel()
 	clock := &thatTime{start: time.Now()}
 	seams := func(_ int, s *server.Seams) { s.Clock = clock }
-	old, n := oldNode(t, cluster.Options{Seams: seams})
+	old, n := oldNode(t, testcluster.Options{Seams: seams})
 	k := unpackKept(t, filepath.Join("testdata", "release1", "snapshot.tar.gz"), n.Dir)
 	clock.then = k.Time
 	old.Shares, old.AccessKeyID, old.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
@@ -343,7 +343,7 @@ func TestBackupOfRelease1(t *testing.T) {
 	o.must(nil, "operator", "snapshot", "save", file)
 	old.Stop()
 
-	c := cluster.Start(t, cluster.Options{TLS: true, Config: worldly, Empty: true, Seams: seams})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: worldly, Empty: true, Seams: seams})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, t.TempDir(), nil}).run(nil, "operator", "snapshot", "restore", file); err != nil {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
@@ -22,7 +22,7 @@ import (
 func TestCeremoniesAfterRelease1(t *testing.T) {
 	t.Parallel()
 	var peers []server.Peer
-	c := cluster.Start(t, cluster.Options{Nodes: 4, Processes: true, Stopped: true, Binary: cluster.Release(t, cluster.Release1), Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true, Binary: testcluster.Release(t, testcluster.Release1), Config: func(i int, c *server.Config) {
 		if peers = c.Peers; i < 3 {
 			c.Peers = peers[:3]
 		} else {
@@ -43,9 +43,9 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 
 	c.Stop()
 	for _, n := range all {
-		n.Binary = cluster.Binary(t)
+		n.Binary = testcluster.Binary(t)
 	}
-	restart := func(nodes ...*cluster.Node) {
+	restart := func(nodes ...*testcluster.Node) {
 		for _, n := range nodes {
 			n.Start()
 		}
@@ -111,7 +111,7 @@ func TestCeremoniesAfterRelease1(t *testing.T) {
 		if said := <-ended; !strings.Contains(said, "has the place of") {
 			t.Fatalf("replacing says: %s", said)
 		}
-		c.Nodes = []*cluster.Node{c.Nodes[0], c.Nodes[1], spare}
+		c.Nodes = []*testcluster.Node{c.Nodes[0], c.Nodes[1], spare}
 		check(t, gone.Stop())
 	})
 	c.Eventually(2*time.Minute, "every record of release 1 is sealed anew, which begins once a minute", func(ctx context.Context) error {

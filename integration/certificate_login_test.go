@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -12,7 +12,7 @@ import (
 // TestTenantsCertificate lets a machine of a tenant log in with its certificate and take credentials along, which every node knows.
 func TestTenantsCertificate(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{TLS: true, Nodes: 2, Config: func(_ int, cfg *server.Config) { cfg.ClientCertificates = true }})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Config: func(_ int, cfg *server.Config) { cfg.ClientCertificates = true }})
 	ctx, ours := background(t), newAuthority(t)
 	tenant, err := c.Client().CreateAccount(ctx, &kms.CreateAccountRequest{Name: "shop"})
 	if err != nil {

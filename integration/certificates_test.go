@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -73,7 +73,7 @@ func (a *authority) pem() string {
 }
 
 // withCertificate returns a client of a node that has a certificate and nothing else.
-func withCertificate(c *cluster.Cluster, n *cluster.Node, cert tls.Certificate) *client.Client {
+func withCertificate(c *testcluster.Cluster, n *testcluster.Node, cert tls.Certificate) *client.Client {
 	conf := c.ClientTLS()
 	// The node names no authorities, so a client sends what it has.
 	conf.Certificates = []tls.Certificate{cert}
@@ -92,7 +92,7 @@ func TestClientCertificates(t *testing.T) {
 	if err := operators.Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	c := cluster.Start(t, cluster.Options{TLS: true, Nodes: 2, Sealed: true, Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Nodes: 2, Sealed: true, Config: func(_ int, cfg *server.Config) {
 		cfg.ClientCertificates, cfg.APITLS.CAFile = true, filepath.Join(dir, transport.CACertFile)
 	}})
 	ctx, ours, foreign := background(t), newAuthority(t), newAuthority(t)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -14,7 +14,7 @@ import (
 // told of a conflict. Those of the leader go on until the others are done: they learn first what came first.
 func TestOneKeyChangedByMany(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	key := createKey(t, c.Nodes[0].Client(), "changed")
 	nodes := append(c.Followers(), c.Leader())
 	const clients, changes = 8, 50

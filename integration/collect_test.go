@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -19,7 +19,7 @@ import (
 // holders run the command line. Each run has the next node as its first address.
 type holders struct {
 	t    *testing.T
-	c    *cluster.Cluster
+	c    *testcluster.Cluster
 	turn int
 }
 
@@ -31,7 +31,7 @@ func (h *holders) run(line, input string) (out, all string, err error) {
 		addrs = append(addrs, h.c.Nodes[(h.turn+i)%len(h.c.Nodes)].APIAddr)
 	}
 	var stderr strings.Builder
-	cmd := exec.CommandContext(h.t.Context(), cluster.Binary(h.t), strings.Fields(line)...)
+	cmd := exec.CommandContext(h.t.Context(), testcluster.Binary(h.t), strings.Fields(line)...)
 	cmd.Env = append(environment(h.c), "LOCKSTEP_ADDR="+strings.Join(addrs, ","))
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
 	stdout, err := cmd.Output()
@@ -82,7 +82,7 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	unsealKey, backup := filepath.Join(dir, "unseal.key"), filepath.Join(dir, "old.backup")
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, c *server.Config) { c.AutoUnseal = "file:" + unsealKey }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.AutoUnseal = "file:" + unsealKey }})
 	h, old := &holders{t: t, c: c}, c.Shares
 	createKey(t, c.Client(), "in the backup")
 	h.done("operator snapshot save "+backup, "", "")
@@ -155,16 +155,16 @@ func TestEveryCeremonyCollectsItsShares(t *testing.T) {
 func TestFreshClusterCollectsTheSharesOfABackup(t *testing.T) {
 	t.Parallel()
 	backup := filepath.Join(t.TempDir(), "old.backup")
-	was := cluster.Start(t, cluster.Options{Nodes: 1})
+	was := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	(&holders{t: t, c: was}).done("operator snapshot save "+backup, "", "")
-	c := cluster.Start(t, cluster.Options{Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Empty: true})
 	c.Leader()
 	(&holders{t: t, c: c}).collect("operator snapshot restore "+backup, was.Shares[:3], "restored")
 }
 
 func TestResetKeyPolicyEndsALockout(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	h, key := &holders{t: t, c: c}, createKey(t, c.Client(), "locked")
 	until := func(date string) string {
 		return fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"000000000000"},

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
@@ -20,13 +20,13 @@ import (
 // files that this release has made.
 func TestLogIsCutByBytes(t *testing.T) {
 	t.Parallel()
-	release1 := cluster.Release(t, cluster.Release1)
-	c := cluster.Start(t, cluster.Options{Processes: true, Binary: release1})
+	release1 := testcluster.Release(t, testcluster.Release1)
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: release1})
 	first := createKey(t, c.Client(), "first")
 	n := c.Followers()[0]
 	usual, small := n.Config, n.Config
 	small.Raft.SnapshotBytes, small.Raft.TrailingBytes = 1<<20, 4<<20
-	n.Binary = cluster.Binary(t)
+	n.Binary = testcluster.Binary(t)
 	n.Configure(small)
 	reseed(t, c, n, first)
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -22,11 +22,11 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 }
 
 func leaderKills(t *testing.T, count int) {
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	key := createKey(t, c.Client(), "under load")
 	for round := range count {
 		leader := c.Leader()
-		var survivors []*cluster.Node
+		var survivors []*testcluster.Node
 		for _, n := range c.Nodes {
 			if n != leader {
 				n.WaitServing()
@@ -55,7 +55,7 @@ func leaderKills(t *testing.T, count int) {
 // there afterwards and decrypts, and no half of a key shows.
 func TestAllKilledUnderWriteLoad(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	for range rounds(1, 5) {
 		acknowledged := writeUntilKilled(t, c, 40)
 		for _, n := range c.Nodes {
@@ -97,7 +97,7 @@ func TestAllKilledUnderWriteLoad(t *testing.T) {
 
 // writeUntilKilled creates keys on all nodes until enough were acknowledged, kills every process in
 // the middle of more, and returns the acknowledged keys with a ciphertext each, nil where there was no time.
-func writeUntilKilled(t *testing.T, c *cluster.Cluster, enough int) map[string][]byte {
+func writeUntilKilled(t *testing.T, c *testcluster.Cluster, enough int) map[string][]byte {
 	var mu sync.Mutex
 	acknowledged := map[string][]byte{}
 	reached := make(chan struct{})
@@ -146,10 +146,10 @@ func writeUntilKilled(t *testing.T, c *cluster.Cluster, enough int) map[string][
 // of leader: one key is made, and every answer names it.
 func TestOneKeyPerIdempotencyKey(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	ctx := background(t)
 	token := rand.Text()
-	create := func(n *cluster.Node, description string) (string, error) {
+	create := func(n *testcluster.Node, description string) (string, error) {
 		a, err := n.Client().CreateKey(ctx, &kms.CreateKeyRequest{Description: description}, client.IdempotencyKey(token))
 		if err != nil {
 			return "", err
@@ -187,7 +187,7 @@ func TestOneKeyPerIdempotencyKey(t *testing.T) {
 // TestRestartKeepsCiphertexts restarts every node in turn while the others serve.
 func TestRestartKeepsCiphertexts(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	ctx := background(t)
 	key := createKey(t, c.Nodes[0].Client(), "kept")
 	e, err := c.Nodes[0].Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("kept"), EncryptionContext: map[string]string{"a": "b"}})
@@ -213,7 +213,7 @@ func TestRestartKeepsCiphertexts(t *testing.T) {
 // TestNoQuorumFailsFastAndCryptoGoesOn stops two of three nodes.
 func TestNoQuorumFailsFastAndCryptoGoesOn(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	key := createKey(t, c.Client(), "here")
 	left := c.Nodes[0]
 	left.WaitServing()

@@ -17,7 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/offline"
@@ -25,7 +25,7 @@ import (
 
 // forge changes the last command up to index at of a stopped node's log that change accepts, and gives
 // it a checksum that fits: no guard of the log can tell it from what was stored. It returns its index.
-func forge(t *testing.T, n *cluster.Node, at uint64, change func(data []byte) ([]byte, bool)) uint64 {
+func forge(t *testing.T, n *testcluster.Node, at uint64, change func(data []byte) ([]byte, bool)) uint64 {
 	t.Helper()
 	store, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(n.DataDir(), "raft", "raft.db")})
 	if err != nil {
@@ -93,7 +93,7 @@ func later(data []byte) ([]byte, bool) {
 // stops at it, says what it met, and applies nothing of it.
 func TestUnknownCommandStopsTheNode(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	n := c.Nodes[0]
 	createKey(t, n.Client(), "the last entry")
 	if err := n.Stop(); err != nil {
@@ -122,7 +122,7 @@ func quick(_ int, cfg *server.Config) { cfg.Raft.CheckpointInterval = 200 * time
 // tell, and it serves nothing until it has been emptied and has joined anew.
 func TestDivergentFollowerIsQuarantined(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: quick})
+	c := testcluster.Start(t, testcluster.Options{Config: quick})
 	key := createKey(t, c.Client(), "before")
 	n := c.Followers()[0]
 	if err := roundTrip(background(t), key, n.Client(), n.Client()); err != nil { // it has the key's entry
@@ -142,7 +142,7 @@ func TestDivergentFollowerIsQuarantined(t *testing.T) {
 // TestDivergentLeaderIsQuarantined is the same for a node that leads: the others have the majority.
 func TestDivergentLeaderIsQuarantined(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: quick})
+	c := testcluster.Start(t, testcluster.Options{Config: quick})
 	key := createKey(t, c.Client(), "before")
 	bad, good, lags := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	if err := roundTrip(background(t), key, lags.Client(), lags.Client()); err != nil { // it has the key's entry
@@ -157,7 +157,7 @@ func TestDivergentLeaderIsQuarantined(t *testing.T) {
 		_, err := c.Leader().Client().CreateKey(ctx, &kms.CreateKeyRequest{})
 		return err
 	})
-	for _, n := range []*cluster.Node{bad, good} { // both have them
+	for _, n := range []*testcluster.Node{bad, good} { // both have them
 		c.Eventually(20*time.Second, "the last key on "+n.Name, func(ctx context.Context) error {
 			_, err := n.Client().ListKeys(ctx, &kms.ListRequest{})
 			return err
@@ -188,7 +188,7 @@ func TestDivergentLeaderIsQuarantined(t *testing.T) {
 
 // quarantined waits until a node says that it is quarantined, and checks that it serves nothing and
 // that the others serve everything.
-func quarantined(t *testing.T, c *cluster.Cluster, n *cluster.Node, key string) {
+func quarantined(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, key string) {
 	t.Helper()
 	ctx := background(t)
 	c.Eventually(20*time.Second, "the quarantine of "+n.Name, func(ctx context.Context) error {
@@ -247,7 +247,7 @@ func quarantined(t *testing.T, c *cluster.Cluster, n *cluster.Node, key string) 
 }
 
 // reseed empties a node and lets it join anew.
-func reseed(t *testing.T, c *cluster.Cluster, n *cluster.Node, key string) {
+func reseed(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, key string) {
 	t.Helper()
 	n.Stop()
 	n.Wipe()
@@ -261,7 +261,7 @@ func reseed(t *testing.T, c *cluster.Cluster, n *cluster.Node, key string) {
 }
 
 // snapshots returns the snapshot files of a node, oldest first.
-func snapshots(t *testing.T, n *cluster.Node) []string {
+func snapshots(t *testing.T, n *testcluster.Node) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(n.DataDir(), "raft", "snapshots", "*.snap"))
 	if err != nil {
@@ -284,7 +284,7 @@ func manySnapshots(trailing uint64) func(int, *server.Config) {
 }
 
 // twoSnapshots creates keys until the node has two snapshots.
-func twoSnapshots(t *testing.T, c *cluster.Cluster, n *cluster.Node) {
+func twoSnapshots(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	c.Eventually(20*time.Second, "two snapshots", func(context.Context) error {
 		createKey(t, c.Client(), "another")
@@ -299,7 +299,7 @@ func twoSnapshots(t *testing.T, c *cluster.Cluster, n *cluster.Node) {
 // refuses to start and names the file, and is seeded anew once it is emptied.
 func TestFlippedBitInASnapshot(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: manySnapshots(1)})
+	c := testcluster.Start(t, testcluster.Options{Config: manySnapshots(1)})
 	key := createKey(t, c.Client(), "before")
 	n := c.Followers()[0]
 	twoSnapshots(t, c, n)
@@ -341,7 +341,7 @@ func TestFlippedBitInASnapshot(t *testing.T) {
 // one before: it starts from that one, says so, and is none the worse.
 func TestDamagedSnapshotIsPassedOver(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Config: manySnapshots(10_000)})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: manySnapshots(10_000)})
 	n := c.Nodes[0]
 	key := createKey(t, n.Client(), "before")
 	twoSnapshots(t, c, n)
@@ -377,10 +377,10 @@ func TestDamagedSnapshotIsPassedOver(t *testing.T) {
 	}
 }
 
-func logSize(t *testing.T, n *cluster.Node) int { return len(logSince(t, n, 0)) }
+func logSize(t *testing.T, n *testcluster.Node) int { return len(logSince(t, n, 0)) }
 
 // logSince returns what the node has logged after that many bytes.
-func logSince(t *testing.T, n *cluster.Node, from int) string {
+func logSince(t *testing.T, n *testcluster.Node, from int) string {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(n.Dir, "server.log"))
 	if err != nil {

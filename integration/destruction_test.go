@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
@@ -16,7 +16,7 @@ import (
 // removed. A node that does not answer is not known to have nothing.
 func TestDestruction(t *testing.T) {
 	t.Parallel()
-	cluster.Binary(t) // built before any deadline runs
+	testcluster.Binary(t) // built before any deadline runs
 	s := startScheduled(t, func(i int, c *server.Config) {
 		c.Raft.TrailingLogs, c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 10, 10, 50*time.Millisecond
 		if i == 0 {

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/integration/freeport"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -54,7 +54,7 @@ func (l *lockedBuffer) String() string {
 func startDev(t *testing.T, base int, dir, envFile string) *dev {
 	t.Helper()
 	d := &dev{t: t, out: &lockedBuffer{}, done: make(chan struct{}), envFile: envFile}
-	d.cmd = exec.Command(cluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--data", dir, "--env-file", envFile)
+	d.cmd = exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--data", dir, "--env-file", envFile)
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestDev(t *testing.T) {
 	}
 	key := createKey(t, d.client(d.addrs()...), "kept")
 
-	second := exec.Command(cluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--env-file", envFile)
+	second := exec.Command(testcluster.Binary(t), "dev", "--base-port", strconv.Itoa(base), "--env-file", envFile)
 	out, err := second.CombinedOutput()
 	if err == nil || second.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), fmt.Sprintf("127.0.0.1:%d is taken", base)) {
 		t.Errorf("a second dev on the same ports: %v\n%s", err, out)
@@ -177,7 +177,7 @@ func TestDev(t *testing.T) {
 	if err := syscall.Kill(old, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	restart := exec.Command(cluster.Binary(t), "dev", "restart", "1", "--base-port", strconv.Itoa(base))
+	restart := exec.Command(testcluster.Binary(t), "dev", "restart", "1", "--base-port", strconv.Itoa(base))
 	poll(t, 20*time.Second, "dev restart", func() error {
 		again := exec.Command(restart.Path, restart.Args[1:]...)
 		if out, err := again.CombinedOutput(); err != nil {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -36,7 +36,7 @@ func (f diagnosis) checks() (all []string) {
 // TestDoctor makes trouble, and types what the doctor advises: then the cluster is well.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	examine := func(args ...string) (f diagnosis) {
 		t.Helper()
 		out, err := command(t.Context(), t, c, append([]string{"doctor", "-o", "json"}, args...)...)
@@ -59,7 +59,7 @@ func TestDoctor(t *testing.T) {
 		t.Helper()
 		for _, one := range f.Findings {
 			if advice := regexp.MustCompile(`'lockstep ([^']+)'`).FindStringSubmatch(one.Advice); one.Check == check {
-				cmd := exec.CommandContext(t.Context(), cluster.Binary(t), strings.Fields(advice[1])...)
+				cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(advice[1])...)
 				cmd.Env = environment(c)
 				cmd.Stdin = strings.NewReader(strings.Join(c.Shares, "\n"))
 				if out, err := cmd.CombinedOutput(); err != nil {

@@ -11,15 +11,15 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/rest/resttest"
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // The OpenAPI document is true of a node before it is initialized, while it is sealed and when it serves: of the system routes, and of
-// how every operation is refused until then. What operations answer is held against it in kms/service.
+// how every operation is refused until then. What operations answer is held against it in service.
 func TestDocumentIsTrueOfNodes(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true})
 	n := c.Nodes[0]
 	var document *resttest.Document
 	ask := func(method, path, query string, body any, status int) []byte {

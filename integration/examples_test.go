@@ -9,14 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // TestExamples runs the programs of examples/ in both languages, each against what the other has written.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	for alias, request := range map[string]kms.CreateKeyRequest{
 		"alias/app":     {},
 		"alias/release": {KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify},

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/offline"
@@ -51,7 +51,7 @@ func faultyDisks() (seams func(int, *server.Seams), disks []*faultyStore, ticks 
 	}, disks, ticks
 }
 
-func indexOf(c *cluster.Cluster, n *cluster.Node) int {
+func indexOf(c *testcluster.Cluster, n *testcluster.Node) int {
 	for i, other := range c.Nodes {
 		if other == n {
 			return i
@@ -68,11 +68,11 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
 			seams, disks, ticks := faultyDisks()
-			c := cluster.Start(t, cluster.Options{Seams: seams})
+			c := testcluster.Start(t, testcluster.Options{Seams: seams})
 			key := createKey(t, c.Client(), "before")
 			old := c.Leader()
 			at := indexOf(c, old)
-			var survivors []*cluster.Node
+			var survivors []*testcluster.Node
 			for _, n := range c.Nodes {
 				if n != old {
 					survivors = append(survivors, n)
@@ -140,7 +140,7 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 // the others go on, and the node comes back once its data is moved away.
 func TestFlippedBitInTheLog(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	const marker = "key.created"
 	for range 5 {
 		createKey(t, c.Client(), "entry")
@@ -195,7 +195,7 @@ func TestFlippedBitInTheLog(t *testing.T) {
 // incarnation, from a snapshot, and votes again.
 func TestWipedNodeIsReplaced(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval, cfg.Raft.TrailingLogs = 10, 100*time.Millisecond, 5
 	}})
 	var keys []string
@@ -220,7 +220,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	}
 }
 
-func memberID(t *testing.T, c *cluster.Cluster, n *cluster.Node) string {
+func memberID(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) string {
 	t.Helper()
 	m, err := c.Leader().Client().Members(background(t))
 	if err != nil {
@@ -239,7 +239,7 @@ func memberID(t *testing.T, c *cluster.Cluster, n *cluster.Node) string {
 // recovers by itself.
 func TestAuditRefusal(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Config: func(i int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(i int, cfg *server.Config) {
 		cfg.Audit.File = filepath.Join(filepath.Dir(cfg.DataDir), "audit", "audit.jsonl")
 	}})
 	n := c.Nodes[0]

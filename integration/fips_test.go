@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -13,7 +13,7 @@ import (
 // start, are unsealed, say so and serve what the module has; the rest is refused by name.
 func TestFIPSOnly(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true, Env: []string{"GODEBUG=fips140=only"}})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Env: []string{"GODEBUG=fips140=only"}})
 	ctx := background(t)
 	nodes := alternate(c)
 	key := createKey(t, c.Nodes[0].Client(), "under FIPS 140-3")
@@ -66,7 +66,7 @@ func TestFIPSOnly(t *testing.T) {
 }
 
 // alternate returns what returns a client of the next node at each call.
-func alternate(c *cluster.Cluster) turns {
+func alternate(c *testcluster.Cluster) turns {
 	var all []*client.Client
 	for _, n := range c.Nodes {
 		all = append(all, n.Client())

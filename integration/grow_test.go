@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -15,7 +15,7 @@ import (
 // and shrinks it to one, under load and by the commands of docs/operations/members.md: no request fails.
 func TestGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 6, Processes: true, Stopped: true, Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Nodes: 6, Processes: true, Stopped: true, Config: func(i int, c *server.Config) {
 		if all := c.Peers; i == 0 {
 			c.Peers = all[:1]
 		} else {
@@ -27,7 +27,7 @@ func TestGrowAndShrink(t *testing.T) {
 	c.Init()
 	c.Unseal()
 	l := userLoad(t, c.Client(), 2)
-	join := func(nodes ...*cluster.Node) {
+	join := func(nodes ...*testcluster.Node) {
 		for _, n := range nodes {
 			n.Start()
 		}
@@ -83,7 +83,7 @@ func TestGrowAndShrink(t *testing.T) {
 }
 
 // voters waits until exactly these nodes are members, all with a vote.
-func voters(t *testing.T, c *cluster.Cluster, nodes ...*cluster.Node) {
+func voters(t *testing.T, c *testcluster.Cluster, nodes ...*testcluster.Node) {
 	t.Helper()
 	var want []string
 	for _, n := range nodes {

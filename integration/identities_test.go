@@ -20,14 +20,14 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
 // realm is a cluster with a key and with what its root makes of identities.
 type realm struct {
-	c           *cluster.Cluster
+	c           *testcluster.Cluster
 	account     string
 	key, keyARN string
 	policyARN   string // allows Encrypt and GenerateDataKey with the key
@@ -40,7 +40,7 @@ type realm struct {
 // The first node trusts a proxy on loopback, the others do not; the last one asks no issuer there.
 func TestIdentities(t *testing.T) {
 	t.Parallel()
-	r := &realm{c: cluster.Start(t, cluster.Options{Config: func(i int, c *server.Config) {
+	r := &realm{c: testcluster.Start(t, testcluster.Options{Config: func(i int, c *server.Config) {
 		if i == 0 {
 			c.TrustedProxies = []string{"127.0.0.1"}
 		}
@@ -389,7 +389,7 @@ type answer struct {
 }
 
 // sign returns a request that is signed.
-func (c credentials) sign(t *testing.T, n *cluster.Node, q request) *http.Request {
+func (c credentials) sign(t *testing.T, n *testcluster.Node, q request) *http.Request {
 	t.Helper()
 	h := q.unsigned(t, n)
 	sum := sha256.Sum256([]byte(q.body))
@@ -400,7 +400,7 @@ func (c credentials) sign(t *testing.T, n *cluster.Node, q request) *http.Reques
 	return h
 }
 
-func (q request) unsigned(t *testing.T, n *cluster.Node) *http.Request {
+func (q request) unsigned(t *testing.T, n *testcluster.Node) *http.Request {
 	t.Helper()
 	h, err := http.NewRequestWithContext(background(t), q.method, n.APIAddr+q.path, strings.NewReader(q.body))
 	if err != nil {
@@ -413,7 +413,7 @@ func (q request) unsigned(t *testing.T, n *cluster.Node) *http.Request {
 }
 
 // send signs a request, changes it and sends it.
-func (c credentials) send(t *testing.T, n *cluster.Node, q request) answer {
+func (c credentials) send(t *testing.T, n *testcluster.Node, q request) answer {
 	t.Helper()
 	h := c.sign(t, n, q)
 	if q.change != nil {
@@ -423,7 +423,7 @@ func (c credentials) send(t *testing.T, n *cluster.Node, q request) answer {
 }
 
 // basic sends a request with the secret itself.
-func (c credentials) basic(t *testing.T, n *cluster.Node, q request) answer {
+func (c credentials) basic(t *testing.T, n *testcluster.Node, q request) answer {
 	t.Helper()
 	h := q.unsigned(t, n)
 	h.SetBasicAuth(c.id, c.secret)

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -26,7 +26,7 @@ type turns func() *client.Client
 // one before it and without a retry, and once more after a node was restarted.
 func TestKeysAcrossNodes(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
 	tour := &tour{c: c, next: alternate(c)}
 	for _, step := range []struct {
 		name string
@@ -42,7 +42,7 @@ func TestKeysAcrossNodes(t *testing.T) {
 
 // tour is what the steps share.
 type tour struct {
-	c     *cluster.Cluster
+	c     *testcluster.Cluster
 	next  turns
 	lasts []func(ctx context.Context, nodes turns) error // holds after a restart too
 }
@@ -205,7 +205,7 @@ func wrapped(t *testing.T, cl *client.Client, key string, material []byte) *kms.
 }
 
 // abroad is alternate in another region.
-func abroad(t *testing.T, c *cluster.Cluster, region string) turns {
+func abroad(t *testing.T, c *testcluster.Cluster, region string) turns {
 	at := 0
 	return func() *client.Client {
 		at = (at + 1) % len(c.Nodes)

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 // walk runs a command of the program again and again, each time in a fresh copy of a directory, and kills it where it is about to change something on the
@@ -28,7 +28,7 @@ func walk(t *testing.T, dir string, command []string, afterwards func(dir, step 
 			step := fmt.Sprint(call, " ", i)
 			copied := filepath.Join(t.TempDir(), "copy")
 			check(t, os.CopyFS(copied, os.DirFS(dir)))
-			cmd := exec.CommandContext(t.Context(), "strace", append([]string{"-f", "-o", os.DevNull, "-e", "trace=" + call, "-e", fmt.Sprintf("inject=%s:signal=KILL:when=%d", call, i), cluster.Binary(t)}, command...)...)
+			cmd := exec.CommandContext(t.Context(), "strace", append([]string{"-f", "-o", os.DevNull, "-e", "trace=" + call, "-e", fmt.Sprintf("inject=%s:signal=KILL:when=%d", call, i), testcluster.Binary(t)}, command...)...)
 			cmd.Dir = copied
 			if cmd.Run() == nil {
 				break // it has come to its end
@@ -46,7 +46,7 @@ func walk(t *testing.T, dir string, command []string, afterwards func(dir, step 
 
 // in runs a command in a directory.
 func in(t *testing.T, dir string, command ...string) (string, error) {
-	cmd := exec.CommandContext(t.Context(), cluster.Binary(t), command...)
+	cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), command...)
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -56,7 +56,7 @@ func in(t *testing.T, dir string, command ...string) (string, error) {
 // it is given again.
 func TestRecoverKilled(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	createKey(t, c.Client(), "all three have it")
 	c.Stop()
 	walk(t, c.Nodes[0].DataDir(), []string{"operator", "recover", "--data-dir", "."}, func(dir, step string) {

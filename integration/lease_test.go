@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
 // bound sets the revocation bound and waits until every node uses it.
-func bound(t *testing.T, c *cluster.Cluster, value string) {
+func bound(t *testing.T, c *testcluster.Cluster, value string) {
 	t.Helper()
 	if _, err := c.Client().PutSetting(background(t), &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: value}, client.WaitAll(0)); err != nil {
 		t.Fatalf("setting the bound: %v", err)
@@ -33,7 +33,7 @@ func patient(_ int, cfg *server.Config) {
 // key that is disabled meanwhile is used by no request that begins after the bound.
 func TestCutOffFollower(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	bound(t, c, "3s")
 	key := createKey(t, c.Client(), "to be disabled")
 	cutOff, rest := c.Followers()[0], c.Leader()
@@ -92,7 +92,7 @@ func TestCutOffFollower(t *testing.T) {
 // has ended; on a healthy cluster it does not wait for the bound.
 func TestWaitAll(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	bound(t, c, "1h") // far longer than this test: a wait for it would fail
 	ctx := background(t)
 	key := createKey(t, c.Client(), "healthy")
@@ -105,7 +105,7 @@ func TestWaitAll(t *testing.T) {
 	}
 
 	// Another cluster: should a busy machine make this one elect, the new leader would have to believe in leases of an hour.
-	c = cluster.Start(t, cluster.Options{Config: patient})
+	c = testcluster.Start(t, testcluster.Options{Config: patient})
 	bound(t, c, "4s")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // and here in leases of the default bound
 	defer cancel()
@@ -142,7 +142,7 @@ func TestWaitAll(t *testing.T) {
 func TestRestartedIsolatedNode(t *testing.T) {
 	t.Parallel()
 	// A snapshot gives the restarted node its state without contact, so that it can be unsealed.
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 4, 50*time.Millisecond
 	}})
 	key := createKey(t, c.Client(), "before")
@@ -198,7 +198,7 @@ func TestRestartedIsolatedNode(t *testing.T) {
 // TestCryptoMakesNoEntryAndNoHop counts what cryptography costs the cluster: no log entry.
 func TestCryptoMakesNoEntryAndNoHop(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	key := createKey(t, c.Client(), "counted")
 	follower := c.Followers()[0]
 	ctx := background(t)
@@ -236,7 +236,7 @@ func TestCryptoMakesNoEntryAndNoHop(t *testing.T) {
 // revoked meanwhile: nothing leaves, neither the first answer nor another request's.
 func TestRepeatOnCutOffNode(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: patient})
+	c := testcluster.Start(t, testcluster.Options{Config: patient})
 	bound(t, c, "2s")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // a leader elected after this believes in leases of the default bound
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -19,8 +19,8 @@ import (
 func TestRequestsPerSecond(t *testing.T) {
 	t.Parallel()
 	limited := func(_ int, c *server.Config) { c.Limits.RequestsPerSecond, c.Limits.RequestsBurst = 1, 30 }
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Config: limited})
-	other := cluster.Start(t, cluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: limited})
+	other := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	ctx, n := background(t), c.Nodes[0]
 	r := &realm{c: c}
 	busy := r.newUser(t, r.root(0), "busy", allowing("*", "kms:*"))
@@ -44,7 +44,7 @@ func TestRequestsPerSecond(t *testing.T) {
 	})
 
 	sessions := [2]string{}
-	for i, cl := range []*cluster.Cluster{c, other} { // the same account, role and user on both
+	for i, cl := range []*testcluster.Cluster{c, other} { // the same account, role and user on both
 		root := cl.Nodes[0].Client()
 		account := cl.Nodes[0].Config.OperatorAccountID
 		role, err := root.CreateRole(ctx, &kms.CreateRoleRequest{Name: "clerk", AssumeRolePolicyDocument: trusting("sts:AssumeRole", `{"AWS":"arn:aws:iam::`+account+`:user/ann"}`)})
@@ -70,7 +70,7 @@ func TestRequestsPerSecond(t *testing.T) {
 // is served there, and none at all once the change was answered with wait=all.
 func TestRevokedOnTheOtherSide(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: patient})
+	c := testcluster.Start(t, testcluster.Options{Config: patient})
 	bound(t, c, "3s")
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // a leader elected after this believes in leases of the default bound
 	defer cancel()
@@ -89,7 +89,7 @@ func TestRevokedOnTheOtherSide(t *testing.T) {
 		}
 	}
 	c.Net.Isolate(cutOff)
-	root := c.ClientOf(slices.DeleteFunc(slices.Clone(c.Nodes), func(n *cluster.Node) bool { return n == cutOff })...)
+	root := c.ClientOf(slices.DeleteFunc(slices.Clone(c.Nodes), func(n *testcluster.Node) bool { return n == cutOff })...)
 	if err := root.DeleteAccessKey(ctx, &kms.DeleteAccessKeyRequest{Name: "first", AccessKeyID: first.AccessKey.AccessKeyID}, client.WaitNone()); err != nil {
 		t.Fatal(err)
 	}

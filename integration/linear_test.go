@@ -18,10 +18,10 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // The control plane is checked against a sequential model of each object: a key is Enabled or
@@ -214,7 +214,7 @@ type objects struct {
 	initial    map[string]string
 }
 
-func newObjects(t *testing.T, c *cluster.Cluster) *objects {
+func newObjects(t *testing.T, c *testcluster.Cluster) *objects {
 	t.Helper()
 	o := &objects{initial: map[string]string{}, aliases: []string{"alias/one", "alias/two"}}
 	a, err := c.Client().CreateAccount(background(t), &kms.CreateAccountRequest{})
@@ -367,7 +367,7 @@ func (w *worker) list() {
 }
 
 // resolve finds out which keys the creates of unknown outcome made, and reads every object once more.
-func (w *worker) resolve(t *testing.T, c *cluster.Cluster) {
+func (w *worker) resolve(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, key := range w.o.keys {
 		w.describe(key)
@@ -403,13 +403,13 @@ const some = 250 // operations
 // fault is something that happens to the cluster while the clients work.
 type fault struct {
 	name string
-	do   func(t *testing.T, c *cluster.Cluster, settle func(operations int64))
+	do   func(t *testing.T, c *testcluster.Cluster, settle func(operations int64))
 }
 
 // cutFaults are for nodes inside the test process.
 func cutFaults() []fault {
 	return []fault{
-		{"the leader is cut off", func(t *testing.T, c *cluster.Cluster, settle func(operations int64)) {
+		{"the leader is cut off", func(t *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			old := c.Leader()
 			c.Net.Isolate(old)
 			c.Eventually(20*time.Second, "another leader", func(ctx context.Context) error {
@@ -423,7 +423,7 @@ func cutFaults() []fault {
 			settle(some)
 			c.Net.Heal()
 		}},
-		{"the leader is restarted", func(t *testing.T, c *cluster.Cluster, settle func(operations int64)) {
+		{"the leader is restarted", func(t *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			n := c.Leader()
 			if err := n.Stop(); err != nil {
 				t.Errorf("%s ended with %v", n.Name, err)
@@ -433,12 +433,12 @@ func cutFaults() []fault {
 			n.Unseal()
 			n.WaitServing()
 		}},
-		{"the leader loses one follower", func(_ *testing.T, c *cluster.Cluster, settle func(operations int64)) {
+		{"the leader loses one follower", func(_ *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			c.Net.Cut(c.Leader(), c.Followers()[0])
 			settle(some)
 			c.Net.Heal()
 		}},
-		{"the leader is sealed", func(t *testing.T, c *cluster.Cluster, settle func(operations int64)) {
+		{"the leader is sealed", func(t *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			n := c.Leader()
 			if _, err := n.Client().Seal(background(t), &kms.SealRequest{}); err != nil {
 				t.Error(err)
@@ -447,13 +447,13 @@ func cutFaults() []fault {
 			n.Unseal()
 			n.WaitServing()
 		}},
-		{"the followers lose each other", func(_ *testing.T, c *cluster.Cluster, settle func(operations int64)) {
+		{"the followers lose each other", func(_ *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			rest := c.Followers()
 			c.Net.Cut(rest[0], rest[1])
 			settle(some)
 			c.Net.Heal()
 		}},
-		{"nobody hears anybody", func(_ *testing.T, c *cluster.Cluster, settle func(operations int64)) {
+		{"nobody hears anybody", func(_ *testing.T, c *testcluster.Cluster, settle func(operations int64)) {
 			for _, n := range c.Nodes {
 				c.Net.Isolate(n)
 			}
@@ -464,7 +464,7 @@ func cutFaults() []fault {
 }
 
 // linearRound lets clients work while the faults happen one after the other, and checks what they saw.
-func linearRound(t *testing.T, c *cluster.Cluster, faults []fault) {
+func linearRound(t *testing.T, c *testcluster.Cluster, faults []fault) {
 	t.Helper()
 	h, o := newHistory(), newObjects(t, c)
 	stop := make(chan struct{})
@@ -510,8 +510,8 @@ func linearRound(t *testing.T, c *cluster.Cluster, faults []fault) {
 func TestLinearizable(t *testing.T) {
 	t.Parallel()
 	// Proposals give up early, so that many outcomes are unknown.
-	c := cluster.Start(t, cluster.Options{Seams: func(_ int, s *server.Seams) {
-		s.Timing = func(t *replica.Timing) { cluster.FastTiming(t); t.Propose = 300 * time.Millisecond }
+	c := testcluster.Start(t, testcluster.Options{Seams: func(_ int, s *server.Seams) {
+		s.Timing = func(t *cluster.Timing) { testcluster.FastTiming(t); t.Propose = 300 * time.Millisecond }
 	}})
 	for range rounds(1, 10) {
 		faults := cutFaults()[:rounds(3, len(cutFaults()))]
@@ -526,10 +526,10 @@ func TestLinearizable(t *testing.T) {
 // state while it is cut off are not linearizable.
 func TestCheckerFindsStaleReads(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	h, o := newHistory(), newObjects(t, c)
 	rest := c.Followers()
-	at := func(n *cluster.Node) *worker { return &worker{h: h, o: o, cl: c.NewClient(o.id, o.secret, n)} }
+	at := func(n *testcluster.Node) *worker { return &worker{h: h, o: o, cl: c.NewClient(o.id, o.secret, n)} }
 	c.Eventually(10*time.Second, "the key on the follower", func(ctx context.Context) error {
 		_, err := at(rest[0]).cl.DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: o.keys[0]})
 		return err

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -21,7 +21,7 @@ type found struct {
 }
 
 // lookUp returns one page of records that a node answers, and how many members were silent.
-func lookUp(t *testing.T, n *cluster.Node, q kms.LookupEventsRequest) (all []found, next string, silent int) {
+func lookUp(t *testing.T, n *testcluster.Node, q kms.LookupEventsRequest) (all []found, next string, silent int) {
 	t.Helper()
 	a, err := n.Client().LookupEvents(background(t), &q)
 	if err != nil {
@@ -41,7 +41,7 @@ func lookUp(t *testing.T, n *cluster.Node, q kms.LookupEventsRequest) (all []fou
 // the files were rotated from outside and nodes were restarted. A node that is down is told of.
 func TestEventsFromEveryNode(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	for _, name := range []string{"NodeStarted", "SubmitUnsealShare"} { // they belong to no account, the operator's not either
 		of := c.Nodes[0].Config.OperatorAccountID
 		all, _, _ := lookUp(t, c.Nodes[0], kms.LookupEventsRequest{EventName: name})

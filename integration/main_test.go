@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	}
 	debug.SetGCPercent(400)
 	status := m.Run()
-	cluster.RemoveBinary()
+	testcluster.RemoveBinary()
 	os.Exit(status)
 }
 
@@ -88,7 +88,7 @@ type load struct {
 }
 
 // cryptoLoad encrypts and decrypts with key on each node, one worker a node.
-func cryptoLoad(key string, nodes ...*cluster.Node) *load {
+func cryptoLoad(key string, nodes ...*testcluster.Node) *load {
 	l := &load{stop: make(chan struct{})}
 	for _, n := range nodes {
 		c := n.Client()
@@ -172,7 +172,7 @@ func (l *load) use(ctx context.Context, c *client.Client, count func(what string
 }
 
 // progress waits until more was done, and tells how much.
-func (l *load) progress(c *cluster.Cluster, when string) {
+func (l *load) progress(c *testcluster.Cluster, when string) {
 	c.TB.Helper()
 	enough := l.done.Load() + 200
 	c.Eventually(30*time.Second, "requests "+when, func(context.Context) error {

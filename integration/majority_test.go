@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 // TestOneDirectoryIsLeft has two of three nodes lose their disks for good and follows
@@ -31,7 +31,7 @@ func TestOneDirectoryIsLeft(t *testing.T) {
 		}
 		says(t, into, args...)
 	}
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	early := createKey(t, c.Client(), "all three have it")
 	followers := c.Followers()
 	left, behind := followers[0], followers[1]
@@ -115,7 +115,7 @@ func check(t *testing.T, err error) {
 // says runs a command of the program and reads its answer.
 func says(t *testing.T, into any, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), cluster.Binary(t), append(args, "--output", "json")...)
+	cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), append(args, "--output", "json")...)
 	var problem bytes.Buffer
 	cmd.Stderr = &problem
 	out, err := cmd.Output()

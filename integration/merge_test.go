@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -17,7 +17,7 @@ import (
 // from the saved state on another machine's path, and from a stopped node's directory.
 func TestRestoreByMistakeIsUndone(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	o, ctx := operator{t, c, t.TempDir(), nil}, background(t)
 	o.must(nil, "operator", "snapshot", "save", "old.backup")
 	var keys []string

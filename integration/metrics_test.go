@@ -20,7 +20,7 @@ import (
 	prom "github.com/prometheus/common/model"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -47,7 +47,7 @@ func tool(t *testing.T, name string) string {
 
 // busy has a cluster do one of everything that metrics tell of: a use of a key, one refused because the key is to be deleted,
 // one refused as nobody's, and a request that is none. The use is repeated so that rates are not zero.
-func busy(t *testing.T, c *cluster.Cluster) (key string) {
+func busy(t *testing.T, c *testcluster.Cluster) (key string) {
 	t.Helper()
 	all := c.Client()
 	key = createKey(t, all, "in use")
@@ -72,7 +72,7 @@ func busy(t *testing.T, c *cluster.Cluster) (key string) {
 }
 
 // metricsOf returns a node's metrics as text.
-func metricsOf(t *testing.T, n *cluster.Node) []byte {
+func metricsOf(t *testing.T, n *testcluster.Node) []byte {
 	t.Helper()
 	text, err := n.Client().Metrics(background(t), "")
 	if err != nil {
@@ -92,7 +92,7 @@ func parseMetrics(t *testing.T, text []byte) map[string]*dto.MetricFamily {
 }
 
 // families are the metrics that some node of a cluster tells.
-func families(t *testing.T, c *cluster.Cluster) map[string]*dto.MetricFamily {
+func families(t *testing.T, c *testcluster.Cluster) map[string]*dto.MetricFamily {
 	t.Helper()
 	all := map[string]*dto.MetricFamily{}
 	for _, n := range c.Nodes {
@@ -231,7 +231,7 @@ func panels(t *testing.T) map[string][]panel {
 // Every metric that an alert, a dashboard or the table of metrics names is one of a real cluster.
 func TestMetricsThatAreNamedAreTold(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) {
 		c.Backup.Schedule, c.Backup.To, c.AutoUnseal = time.Hour, t.TempDir(), "file:"+filepath.Join(t.TempDir(), "none")
 	}})
 	busy(t, c)
@@ -280,7 +280,7 @@ func TestMetricsThatAreNamedAreTold(t *testing.T) {
 }
 
 // checkDoors knocks at every door and fails unless the metrics know it by its name.
-func checkDoors(t *testing.T, c *cluster.Cluster) {
+func checkDoors(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	n := c.Nodes[0]
 	jsonType, form := http.Header{"X-Amz-Target": {"TrentService.ListKeys"}, "Content-Type": {"application/x-amz-json-1.1"}}, http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
@@ -336,7 +336,7 @@ func checkTable(t *testing.T, all map[string]*dto.MetricFamily) {
 func TestPromtoolAcceptsTheMetrics(t *testing.T) {
 	t.Parallel()
 	promtool := tool(t, "promtool")
-	c := cluster.Start(t, cluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	busy(t, c)
 	cmd := exec.Command(promtool, "check", "metrics")
 	cmd.Stdin = bytes.NewReader(metricsOf(t, c.Nodes[0]))
@@ -428,7 +428,7 @@ func TestWhereMetricsAreServed(t *testing.T) {
 	t.Parallel()
 	const token = "a token of the metrics"
 	own := make([]string, 1)
-	c := cluster.Start(t, cluster.Options{Nodes: 1, TLS: true, Sealed: true, Config: production(t, token, own)})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Sealed: true, Config: production(t, token, own)})
 	n := c.Nodes[0]
 	for given, want := range map[string]kms.Code{token: "", "another token": kms.CodeUnauthenticated, "": kms.CodeUnauthenticated} {
 		text, err := n.Client().Metrics(background(t), given)

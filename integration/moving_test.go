@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -20,7 +20,7 @@ import (
 // mover does what docs/moving.md says, in a directory of its own.
 type mover struct {
 	t    *testing.T
-	c    *cluster.Cluster
+	c    *testcluster.Cluster
 	page []string // every other one is a block of commands, after its language
 	dir  string
 	env  []string
@@ -40,8 +40,8 @@ func newMover(t *testing.T, programs ...string) *mover {
 	page, err := os.ReadFile("../docs/moving.md")
 	check(t, err)
 	m := &mover{t: t, page: strings.Split(string(page), "```"), dir: t.TempDir()}
-	m.c = cluster.Start(t, cluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
-	check(t, os.Symlink(cluster.Binary(t), filepath.Join(m.dir, "lockstep")))
+	m.c = testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(m.dir, "lockstep")))
 	m.env = append(environment(m.c), "PATH="+m.dir+":"+os.Getenv("PATH"))
 	return m
 }

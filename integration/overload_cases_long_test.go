@@ -19,7 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -130,7 +130,7 @@ type noisy struct {
 	key, user string
 }
 
-func newAccount(t *testing.T, c *cluster.Cluster, name string) credentials {
+func newAccount(t *testing.T, c *testcluster.Cluster, name string) credentials {
 	a, err := c.Client().CreateAccount(background(t), &kms.CreateAccountRequest{Name: name})
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func newAccount(t *testing.T, c *cluster.Cluster, name string) credentials {
 }
 
 // newNoisy makes an account with things that are costly to use.
-func newNoisy(t *testing.T, c *cluster.Cluster) *noisy {
+func newNoisy(t *testing.T, c *testcluster.Cluster) *noisy {
 	n := &noisy{t: t, credentials: newAccount(t, c, "noisy")}
 	a := &author{t: t, c: c}
 	a.Callers = map[string]caller{"root": basic(n.id, n.secret)}

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/integration/freeport"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -52,13 +52,13 @@ type overload struct {
 // TestOverload sends what strangers, tenants and broken clients can send, to the leader and to a follower in turn. Meanwhile the node stays
 // within bounds and serves a neighbor, who has another account and another address. Afterwards it is as it was before.
 func TestOverload(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Processes: true, Env: []string{"GOMAXPROCS=2"}, Config: func(i int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Env: []string{"GOMAXPROCS=2"}, Config: func(i int, cfg *server.Config) {
 		patient(i, cfg)
 		cfg.Raft.CheckpointInterval, cfg.Log.Level = time.Hour, "info"
 		cfg.VaultListen, cfg.MetricsListen = freeport.Addr(t), freeport.Addr(t)
 	}})
 	cases, calm := overloads(newNoisy(t, c)), newAccount(t, c, "neighbor")
-	nodes := append([]*cluster.Node{c.Leader()}, c.Followers()...)
+	nodes := append([]*testcluster.Node{c.Leader()}, c.Followers()...)
 	key := createKey(t, c.NewClient(calm.id, calm.secret, nodes[0]), "of the neighbor")
 	var targets []*neighbor
 	for _, n := range nodes[:2] {
@@ -115,7 +115,7 @@ type used struct {
 }
 
 // cpuOf asks the kernel, since a busy node would answer late. The clock is that of clock_getcpuclockid(3).
-func cpuOf(t *testing.T, n *cluster.Node) time.Duration {
+func cpuOf(t *testing.T, n *testcluster.Node) time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(int32(^n.PID()<<3|2), &now); err != nil {
 		t.Error(err)
@@ -123,7 +123,7 @@ func cpuOf(t *testing.T, n *cluster.Node) time.Duration {
 	return time.Duration(now.Nano())
 }
 
-func usedBy(t *testing.T, n *cluster.Node) used {
+func usedBy(t *testing.T, n *testcluster.Node) used {
 	t.Helper()
 	q, err := http.NewRequestWithContext(background(t), "GET", "http://"+n.Config.MetricsListen+"/metrics", nil)
 	if err != nil {
@@ -146,8 +146,8 @@ func usedBy(t *testing.T, n *cluster.Node) used {
 
 // neighbor is a tenant who behaves. Its clients repeat nothing.
 type neighbor struct {
-	c               *cluster.Cluster
-	node            *cluster.Node
+	c               *testcluster.Cluster
+	node            *testcluster.Node
 	rest            used // by the node before the first case
 	key             string
 	here, elsewhere *client.Client

@@ -17,14 +17,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 // crowd is the connections of one case.
 type crowd struct {
 	t     *testing.T
 	ctx   context.Context
-	node  *cluster.Node
+	node  *testcluster.Node
 	from  net.IP
 	ready chan struct{} // closed when every sender has returned
 	leave func()        // closes what they left open
@@ -39,18 +39,18 @@ type sender func(*crowd)
 
 // message is bytes for one port of a node.
 type message struct {
-	port  func(*cluster.Node) string
+	port  func(*testcluster.Node) string
 	bytes string
 }
 
-func apiPort(n *cluster.Node) string   { return n.Config.APIListen }
-func vaultPort(n *cluster.Node) string { return n.Config.VaultListen }
-func peerPort(n *cluster.Node) string  { return n.PeerAddr() }
+func apiPort(n *testcluster.Node) string   { return n.Config.APIListen }
+func vaultPort(n *testcluster.Node) string { return n.Config.VaultListen }
+func peerPort(n *testcluster.Node) string  { return n.PeerAddr() }
 
 // short leaves out the last n bytes.
 func (m message) short(n int) message { return message{m.port, m.bytes[:len(m.bytes)-n]} }
 
-func gather(t *testing.T, o overload, n *cluster.Node, from net.IP) *crowd {
+func gather(t *testing.T, o overload, n *testcluster.Node, from net.IP) *crowd {
 	ctx, cancel := context.WithCancel(t.Context())
 	c := &crowd{t: t, ctx: ctx, node: n, from: from, ready: make(chan struct{}), statuses: map[int]int{}}
 	c.leave = func() { cancel(); <-c.ready }

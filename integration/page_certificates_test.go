@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -15,7 +15,7 @@ func TestCertificatesByTheirPage(t *testing.T) {
 	t.Parallel()
 	dir, serials := t.TempDir(), map[string]bool{}
 	for _, section := range []string{"Issuing certificates", "Renewing certificates"} {
-		followIn(t, &cluster.Cluster{}, dir, "operations/certificates.md", section, 0)
+		followIn(t, &testcluster.Cluster{}, dir, "operations/certificates.md", section, 0)
 		roots, err := transport.LoadPool(filepath.Join(dir, "ca", "ca.pem"))
 		check(t, err)
 		for _, name := range []string{"kms1", "kms1-api"} {
@@ -36,7 +36,7 @@ func TestCertificatesByTheirPage(t *testing.T) {
 func TestNewCAReachesClients(t *testing.T) {
 	t.Parallel()
 	const page, section = "operations/certificates.md", "Rotating the CA"
-	dir, none := t.TempDir(), &cluster.Cluster{}
+	dir, none := t.TempDir(), &testcluster.Cluster{}
 	in := func(file string) string { return filepath.Join(dir, file) }
 	ca, err := transport.NewCA("old", transport.Validity{})
 	check(t, err)

@@ -7,24 +7,24 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 // follow does what a section of a page under docs says, in its block of that number, and returns what the commands say.
-func follow(t *testing.T, c *cluster.Cluster, file, section string, block int) string {
+func follow(t *testing.T, c *testcluster.Cluster, file, section string, block int) string {
 	t.Helper()
 	return followIn(t, c, "", file, section, block)
 }
 
 // followIn is follow in a directory, where the commands find and leave files.
-func followIn(t *testing.T, c *cluster.Cluster, dir, file, section string, block int) string {
+func followIn(t *testing.T, c *testcluster.Cluster, dir, file, section string, block int) string {
 	t.Helper()
 	text := pageSection(t, file, section)
 	blocks := strings.Split(text, "```\n") // every other one is text
 	var said strings.Builder
 	for line := range strings.Lines(blocks[2*block+1]) {
 		line, _, _ = strings.Cut(line, " #")
-		cmd := exec.CommandContext(t.Context(), cluster.Binary(t), strings.Fields(line)[1:]...)
+		cmd := exec.CommandContext(t.Context(), testcluster.Binary(t), strings.Fields(line)[1:]...)
 		cmd.Env, cmd.Dir = environment(c), dir
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -58,15 +58,15 @@ func inlineCommands(t *testing.T, file, section string) (all [][]string) {
 }
 
 // command runs the product's command line as the operator of a cluster, and returns all that it says.
-func command(ctx context.Context, t *testing.T, c *cluster.Cluster, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, cluster.Binary(t), args...)
+func command(ctx context.Context, t *testing.T, c *testcluster.Cluster, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, testcluster.Binary(t), args...)
 	cmd.Env = environment(c)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
 // environment is that of a cluster's operator.
-func environment(c *cluster.Cluster) []string {
+func environment(c *testcluster.Cluster) []string {
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, n.APIAddr)

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -34,7 +34,7 @@ const (
 
 // tripwire is a proxy between a command and the leader. It passes requests on, one at a time, until its moment comes.
 type tripwire struct {
-	leader  *cluster.Node
+	leader  *testcluster.Node
 	logs    []string // the files of the Raft logs
 	path    string   // the end of the path of the change to wait for; "" for the first change
 	at      moment
@@ -131,7 +131,7 @@ func (p *powerCuts) interrupt(at moment, step, line, path string) {
 	defer proxy.Close()
 	var failure error // the first, since the last may only say that time is up
 	p.c.Eventually(2*time.Minute, "the moment "+string(at)+" "+step, func(ctx context.Context) error {
-		cmd := exec.CommandContext(ctx, cluster.Binary(p.t), strings.Fields(line)[1:]...)
+		cmd := exec.CommandContext(ctx, testcluster.Binary(p.t), strings.Fields(line)[1:]...)
 		cmd.Env = append(environment(p.c), "LOCKSTEP_ADDR="+proxy.URL)
 		var said bytes.Buffer
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(strings.Join(p.c.Shares, "\n")), &said, &said
@@ -213,7 +213,7 @@ func (p *powerCuts) reopen() {
 }
 
 // agreed asks every node a question until all give the same answer.
-func (p *powerCuts) agreed(whether string, ask func(context.Context, *cluster.Node) (bool, error)) (answer bool) {
+func (p *powerCuts) agreed(whether string, ask func(context.Context, *testcluster.Node) (bool, error)) (answer bool) {
 	p.t.Helper()
 	p.c.Eventually(time.Minute, "all nodes agree whether "+whether, func(ctx context.Context) error {
 		for i, n := range p.c.Nodes {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/integration/freeport"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -126,7 +126,7 @@ func (p prometheus) eventually(what, expr string, ok func([]sample) bool) {
 // histograms gets those.
 func TestPrometheusAnswersTheDashboards(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, strings.TrimPrefix(n.APIAddr, "http://"))

@@ -22,8 +22,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/integration/freeport"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -73,7 +73,7 @@ func TestLoadBalancers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			program := tool(t, name)
-			c := cluster.Start(t, cluster.Options{TLS: true, Stopped: true})
+			c := testcluster.Start(t, testcluster.Options{TLS: true, Stopped: true})
 			for _, n := range c.Nodes {
 				certify(t, c, n.Name, filepath.Join(n.Dir, "node.pem"), filepath.Join(n.Dir, "node-key.pem"))
 				n.Start()
@@ -118,7 +118,7 @@ func TestLoadBalancers(t *testing.T) {
 }
 
 // certify writes a certificate that has the name of the balancer beside its own.
-func certify(t *testing.T, c *cluster.Cluster, name, cert, key string) {
+func certify(t *testing.T, c *testcluster.Cluster, name, cert, key string) {
 	t.Helper()
 	pair, err := c.CA.IssueNode(name, []string{"127.0.0.1", balancer}, transport.Validity{})
 	if err == nil {
@@ -132,7 +132,7 @@ func certify(t *testing.T, c *cluster.Cluster, name, cert, key string) {
 }
 
 // balanced uses a cluster through a load balancer.
-func balanced(t *testing.T, c *cluster.Cluster, url string) {
+func balanced(t *testing.T, c *testcluster.Cluster, url string) {
 	cl, err := client.New(client.Config{Addrs: []string{url}, Attempts: 1, AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, TLS: c.ClientTLS()})
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 // TestOneRequestInAnswerLogAndRecord seals a cluster within a trace: request and trace are the same in the answer, in the record
@@ -17,7 +17,7 @@ import (
 func TestOneRequestInAnswerLogAndRecord(t *testing.T) {
 	t.Parallel()
 	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	n := c.Nodes[0]
 	q, err := http.NewRequestWithContext(background(t), "POST", n.APIAddr+"/v1/sys/seal", strings.NewReader(`{"cluster":true}`))
 	if err != nil {
@@ -57,9 +57,9 @@ func TestOneRequestInAnswerLogAndRecord(t *testing.T) {
 // TestNodeEventsAreRecorded: what nodes do by themselves stands in their audit files, each change once.
 func TestNodeEventsAreRecorded(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	leader := c.Leader()
-	events := func(n *cluster.Node, name string, want int) {
+	events := func(n *testcluster.Node, name string, want int) {
 		t.Helper()
 		poll(t, 20*time.Second, name+" of "+n.Name, func() error {
 			lines := auditLines(t, n, name)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -16,7 +16,7 @@ import (
 // TestRegionLeftOut takes a region out of the configuration that holds a key: the node says so as soon as it sees the keys.
 func TestRegionLeftOut(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
 	n := c.Nodes[0]
 	there := n.ClientWith(client.Config{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, Region: "eu-west-1"})
 	if _, err := there.CreateKey(background(t), &kms.CreateKeyRequest{}); err != nil {

@@ -18,7 +18,7 @@ import (
 	"filippo.io/age/armor"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -26,16 +26,16 @@ import (
 // rekeying is a cluster of processes whose key shares are replaced, and a ciphertext from before that.
 type rekeying struct {
 	t          *testing.T
-	c          *cluster.Cluster
+	c          *testcluster.Cluster
 	ciphertext []byte
 }
 
 func newRekeying(t *testing.T) *rekeying {
-	return rekeyingOf(t, cluster.Options{Processes: true})
+	return rekeyingOf(t, testcluster.Options{Processes: true})
 }
 
-func rekeyingOf(t *testing.T, o cluster.Options) *rekeying {
-	c := cluster.Start(t, o)
+func rekeyingOf(t *testing.T, o testcluster.Options) *rekeying {
+	c := testcluster.Start(t, o)
 	answer, err := c.Client().Encrypt(background(t), &kms.EncryptRequest{KeyID: createKey(t, c.Client(), "before"), Plaintext: []byte("before")})
 	check(t, err)
 	return &rekeying{t, c, answer.CiphertextBlob}
@@ -48,7 +48,7 @@ func (r *rekeying) run(line string, shares []string) (string, error) {
 	for _, n := range r.c.Nodes {
 		addrs = append(addrs, n.APIAddr)
 	}
-	cmd := exec.CommandContext(r.t.Context(), cluster.Binary(r.t), strings.Fields(line)[1:]...)
+	cmd := exec.CommandContext(r.t.Context(), testcluster.Binary(r.t), strings.Fields(line)[1:]...)
 	cmd.Env = append(os.Environ(), "LOCKSTEP_ACCESS_KEY_ID="+r.c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+r.c.SecretAccessKey, "LOCKSTEP_ADDR="+strings.Join(addrs, ","))
 	cmd.Stdin = strings.NewReader(strings.Join(shares, "\n"))
 	out, err := cmd.CombinedOutput()
@@ -239,9 +239,9 @@ func ageProgram() error {
 // TestSharesToRecipients initializes a cluster whose holders get their shares encrypted, and follows the page in sending new ones.
 func TestSharesToRecipients(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true, Nodes: 1, Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Nodes: 1, Empty: true})
 	dir := t.TempDir()
-	check(t, os.Symlink(cluster.Binary(t), filepath.Join(dir, "lockstep")))
+	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(dir, "lockstep")))
 	self, err := os.Executable()
 	check(t, err)
 	check(t, os.Symlink(self, filepath.Join(dir, "age")))

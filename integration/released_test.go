@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
-	"github.com/lockstep-kms/lockstep/integration/released"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/transport"
@@ -54,7 +54,7 @@ var histories = map[string]func(*server.RaftConfig){
 // the digests that it had, and the audit trail is whole and goes on.
 func TestDirectoriesOfReleases(t *testing.T) {
 	t.Parallel()
-	for release := range cluster.Commits {
+	for release := range testcluster.Commits {
 		for name, raft := range histories {
 			t.Run(fmt.Sprintf("release%d/%s", release, name), func(t *testing.T) {
 				t.Parallel()
@@ -75,7 +75,7 @@ func TestBackupOfRelease2(t *testing.T) {
 	k := unpackKept(t, filepath.Join("testdata", "release2", "log.tar.gz"), dir)
 	clock := &thatTime{then: k.Time, start: time.Now()}
 	seams := func(_ int, s *server.Seams) { s.Clock = clock }
-	c := cluster.Start(t, cluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Seams: seams})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Seams: seams})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, dir, nil}).run(nil, "operator", "snapshot", "restore",
@@ -99,7 +99,7 @@ func unpackKept(t *testing.T, archive, dir string) (k kept) {
 }
 
 // oldNode prepares a cluster of one node whose directory holds its certificate too, under own/.
-func oldNode(t *testing.T, o cluster.Options) (*cluster.Cluster, *cluster.Node) {
+func oldNode(t *testing.T, o testcluster.Options) (*testcluster.Cluster, *testcluster.Node) {
 	t.Helper()
 	o.Nodes, o.Stopped, o.TLS = 1, true, true
 	config := o.Config
@@ -111,14 +111,14 @@ func oldNode(t *testing.T, o cluster.Options) (*cluster.Cluster, *cluster.Node) 
 			config(i, cfg)
 		}
 	}
-	c := cluster.Start(t, o)
+	c := testcluster.Start(t, o)
 	return c, c.Nodes[0]
 }
 
 // keepDirectory lets a node of a release make everything, and packs what it leaves behind.
 func keepDirectory(t *testing.T, release int, archive string, raft func(*server.RaftConfig)) {
 	t.Helper()
-	c, n := oldNode(t, cluster.Options{Processes: true, Binary: cluster.Release(t, cluster.Commits[release]),
+	c, n := oldNode(t, testcluster.Options{Processes: true, Binary: testcluster.Release(t, testcluster.Commits[release]),
 		Config: func(_ int, cfg *server.Config) { raft(&cfg.Raft) }})
 	must := func(err error) {
 		t.Helper()
@@ -242,7 +242,7 @@ func (c thatTime) Boot() time.Duration { return time.Since(c.start) }
 func openDirectory(t *testing.T, release int, archive string) {
 	t.Helper()
 	clock := &thatTime{start: time.Now()}
-	c, n := oldNode(t, cluster.Options{Seams: func(_ int, s *server.Seams) { s.Clock = clock }})
+	c, n := oldNode(t, testcluster.Options{Seams: func(_ int, s *server.Seams) { s.Clock = clock }})
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
@@ -275,7 +275,7 @@ func openDirectory(t *testing.T, release int, archive string) {
 var once = []string{"InitializeCluster", "MemberJoined", "LevelTaken", "AuditHead"}
 
 // recordFields lists the fields that audit records have, by the event, from a line of the node's file on.
-func recordFields(t *testing.T, n *cluster.Node, from int) (all []string) {
+func recordFields(t *testing.T, n *testcluster.Node, from int) (all []string) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(n.Dir, "audit.jsonl"))
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -24,7 +24,7 @@ var allowCommand = regexp.MustCompile(`lockstep operator allow ([a-z0-9.-]+) --k
 // operator types what its log says.
 func TestRemovedNodeStaysOut(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	ctx := background(t)
 	n := c.Followers()[0]
 	if err := c.Leader().Client().RemoveMember(ctx, &kms.RemoveMemberRequest{Name: n.Name}); err != nil {
@@ -67,7 +67,7 @@ func TestRemovedNodeSealsItself(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "unseal.key")
 			check(t, provider.WriteFile(file))
-			c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) { cfg.AutoUnseal = "file:" + file }})
+			c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) { cfg.AutoUnseal = "file:" + file }})
 			ctx := background(t)
 			_, err := c.Client().AddAutoUnseal(ctx, &ceremony.AddAutoUnsealRequest{KeyShares: secrets(c.Shares[:3])})
 			check(t, err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -18,9 +18,9 @@ import (
 // for whose sake, until that member is upgraded, and allowed, since it has a new key by then.
 func TestRenewalBesideRelease1(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true, Stopped: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Stopped: true})
 	old := c.Nodes[2]
-	old.Binary = cluster.Release(t, cluster.Release1)
+	old.Binary = testcluster.Release(t, testcluster.Release1)
 	for _, n := range c.Nodes {
 		n.Start()
 	}
@@ -50,7 +50,7 @@ func TestRenewalBesideRelease1(t *testing.T) {
 	if err := old.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	old.Binary = cluster.Binary(t)
+	old.Binary = testcluster.Binary(t)
 	old.Start()
 	// It starts with a key of which the others have not heard.
 	c.Eventually(30*time.Second, "the refusal in its log", func(context.Context) error {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -29,10 +29,10 @@ func TestRenewedPeerCertificates(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := cluster.Start(t, cluster.Options{Processes: true})
+			c := testcluster.Start(t, testcluster.Options{Processes: true})
 			key := createKey(t, c.Client(), "under load")
 			up := append(c.Followers(), c.Leader())
-			var away *cluster.Node
+			var away *testcluster.Node
 			if test.away {
 				away, up = up[0], up[1:]
 				if err := away.Stop(); err != nil {
@@ -72,7 +72,7 @@ func TestRenewedPeerCertificates(t *testing.T) {
 }
 
 // changeLoad makes keys on each of the nodes, and repeats nothing. The function that it returns ends that, and fails the test when one was not made.
-func changeLoad(t *testing.T, nodes ...*cluster.Node) (end func()) {
+func changeLoad(t *testing.T, nodes ...*testcluster.Node) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	var made atomic.Int64
@@ -102,8 +102,8 @@ func changeLoad(t *testing.T, nodes ...*cluster.Node) (end func()) {
 // be made anew, and shows nothing that they would not take.
 func TestNewCAOfOneNode(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
-	first, rest := c.Followers()[0], []*cluster.Node{}
+	c := testcluster.Start(t, testcluster.Options{})
+	first, rest := c.Followers()[0], []*testcluster.Node{}
 	for _, n := range c.Nodes {
 		if n != first {
 			rest = append(rest, n)
@@ -142,7 +142,7 @@ func TestNewCAOfOneNode(t *testing.T) {
 // nodes whose files were renewed while all were off are let in by an operator.
 func TestRenewedBetweenStarts(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	one := c.Followers()[0]
 	issuePeers(t, c.CA, one)
 	if err := one.Stop(); err != nil {
@@ -175,7 +175,7 @@ func TestRenewedBetweenStarts(t *testing.T) {
 }
 
 // renewPeers gives running nodes certificates with new keys, and waits until they show them.
-func renewPeers(t *testing.T, c *cluster.Cluster, ca *transport.CA, nodes ...*cluster.Node) {
+func renewPeers(t *testing.T, c *testcluster.Cluster, ca *transport.CA, nodes ...*testcluster.Node) {
 	t.Helper()
 	want := issuePeers(t, ca, nodes...)
 	for _, n := range nodes {
@@ -192,7 +192,7 @@ func renewPeers(t *testing.T, c *cluster.Cluster, ca *transport.CA, nodes ...*cl
 }
 
 // issuePeers puts certificates with new keys in the place of those of nodes, and returns the keys by the nodes' names.
-func issuePeers(t *testing.T, ca *transport.CA, nodes ...*cluster.Node) map[string][32]byte {
+func issuePeers(t *testing.T, ca *transport.CA, nodes ...*testcluster.Node) map[string][32]byte {
 	t.Helper()
 	keys := map[string][32]byte{}
 	for _, n := range nodes {
@@ -216,7 +216,7 @@ func issuePeers(t *testing.T, ca *transport.CA, nodes ...*cluster.Node) map[stri
 }
 
 // shownKey is the key of the certificate that a node shows other nodes.
-func shownKey(n *cluster.Node) (key [32]byte, err error) {
+func shownKey(n *testcluster.Node) (key [32]byte, err error) {
 	conn, err := tls.Dial("tcp", n.PeerAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{string(transport.ChannelRPC)}})
 	if err != nil {
 		return key, err
@@ -226,7 +226,7 @@ func shownKey(n *cluster.Node) (key [32]byte, err error) {
 }
 
 // replaceCA puts another CA in the place of the one that all nodes have.
-func replaceCA(t *testing.T, n *cluster.Node) *transport.CA {
+func replaceCA(t *testing.T, n *testcluster.Node) *transport.CA {
 	t.Helper()
 	ca, err := transport.NewCA("next", transport.Validity{})
 	if err != nil {
@@ -241,13 +241,13 @@ func replaceCA(t *testing.T, n *cluster.Node) *transport.CA {
 // TestNewCAByItsPage replaces the CA of a running cluster by the commands of docs/operations/certificates.md, and the certificates keep their keys.
 func TestNewCAByItsPage(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	const page, section = "operations/certificates.md", "Rotating the CA"
 	dir := t.TempDir()
 	check(t, c.CA.Save(filepath.Join(dir, "ca")))
 	check(t, os.Mkdir(filepath.Join(dir, "certs"), 0o700))
 	certificate := func(i int) string { return filepath.Join(dir, "certs", fmt.Sprintf("kms%d.pem", i+1)) }
-	install := func(from string, to func(*cluster.Node) string) {
+	install := func(from string, to func(*testcluster.Node) string) {
 		t.Helper()
 		for i, n := range c.Nodes {
 			if from == "" {
@@ -265,12 +265,12 @@ func TestNewCAByItsPage(t *testing.T) {
 		check(t, err)
 		keys[n.Name] = key
 	}
-	caFile := func(n *cluster.Node) string { return n.Config.PeerTLS.CAFile }
+	caFile := func(n *testcluster.Node) string { return n.Config.PeerTLS.CAFile }
 
 	followIn(t, c, dir, page, section, 0)
 	install("new/both.pem", caFile)
 	followIn(t, c, dir, page, section, 1)
-	install("", func(n *cluster.Node) string { return n.Config.PeerTLS.CertFile })
+	install("", func(n *testcluster.Node) string { return n.Config.PeerTLS.CertFile })
 	install("new/ca.pem", caFile)
 	next, err := transport.LoadPool(filepath.Join(dir, "new", "ca.pem"))
 	check(t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -83,7 +83,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 	t.Parallel()
 	var a ambush
 	var leads atomic.Int32
-	c := cluster.Start(t, cluster.Options{Seams: func(i int, s *server.Seams) {
+	c := testcluster.Start(t, testcluster.Options{Seams: func(i int, s *server.Seams) {
 		s.Log.Wrap = func(inner storage.Store) storage.Store {
 			return ambushedStore{inner, func(logs []*raft.Log) { a.pass(i, int(leads.Load()), logs) }}
 		}
@@ -92,7 +92,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 		replicated := round%2 == 0
 		old := c.Leader()
 		leads.Store(int32(indexOf(c, old)))
-		var rest []*cluster.Node
+		var rest []*testcluster.Node
 		for _, n := range c.Nodes {
 			n.WaitServing()
 			if n != old {
@@ -100,7 +100,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 			}
 		}
 		token, description := client.IdempotencyKey(rand.Text()), rand.Text()
-		create := func(ctx context.Context, n *cluster.Node) (string, error) {
+		create := func(ctx context.Context, n *testcluster.Node) (string, error) {
 			k, err := n.Client().CreateKey(ctx, &kms.CreateKeyRequest{Description: description}, token)
 			if err != nil {
 				return "", err

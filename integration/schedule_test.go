@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // shifted is a clock that can be set.
@@ -46,7 +46,7 @@ func (c *shifted) Boot() time.Duration { return c.now().Sub(c.begin) }
 
 // scheduled is a cluster that does what is due soon after it is.
 type scheduled struct {
-	*cluster.Cluster
+	*testcluster.Cluster
 	t      *testing.T
 	clocks []*shifted
 	passed atomic.Int64
@@ -61,10 +61,10 @@ func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config))
 	for range nodes {
 		s.clocks = append(s.clocks, &shifted{begin: time.Now().Add(-time.Hour), passed: &s.passed})
 	}
-	s.Cluster = cluster.Start(t, cluster.Options{Nodes: nodes, Config: config, Seams: func(i int, seams *server.Seams) {
+	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config, Seams: func(i int, seams *server.Seams) {
 		seams.Clock = s.clocks[i]
 		timing := seams.Timing
-		seams.Timing = func(to *replica.Timing) {
+		seams.Timing = func(to *cluster.Timing) {
 			timing(to)
 			to.Schedule, to.Calm = 50*time.Millisecond, 300*time.Millisecond
 		}

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -29,7 +29,7 @@ import (
 // TestSealedNodeApplies keeps a node sealed while keys are made; unsealed later it serves them at once.
 func TestSealedNodeApplies(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	late, up := c.Followers()[0], c.Followers()[1] // not the leader: on a busy machine the sealed one may lead for a moment
 	late.Stop()
 	late.Start()
@@ -68,7 +68,7 @@ func TestSealedNodeApplies(t *testing.T) {
 // TestSealingUnderLoad seals a node while it encrypts: every ciphertext that was answered decrypts.
 func TestSealingUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	key := createKey(t, c.Client(), "under load")
 	for range rounds(2, 20) {
 		n := c.Followers()[0]
@@ -123,7 +123,7 @@ func TestSealingUnderLoad(t *testing.T) {
 // TestSealCluster seals every node through one.
 func TestSealCluster(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	a, err := c.Nodes[0].Client().Seal(background(t), &kms.SealRequest{Cluster: true})
 	if err != nil || len(a.Sealed) != 3 || len(a.Unreachable) != 0 {
 		t.Fatalf("%+v, %v", a, err)
@@ -142,7 +142,7 @@ func TestSealCluster(t *testing.T) {
 // the shares and the key material are canaries too.
 func TestNothingReadableAtRest(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 8, 200*time.Millisecond // snapshots are files too
 		cfg.MetricsToken = "canary of the metrics_token"
 	}})
@@ -262,7 +262,7 @@ func TestNothingReadableAtRest(t *testing.T) {
 }
 
 // scrape writes a node's metrics into a file and returns its path.
-func scrape(t *testing.T, n *cluster.Node) string {
+func scrape(t *testing.T, n *testcluster.Node) string {
 	t.Helper()
 	q, err := http.NewRequestWithContext(background(t), "GET", n.APIAddr+"/metrics", nil)
 	if err != nil {
@@ -286,7 +286,7 @@ func scrape(t *testing.T, n *cluster.Node) string {
 }
 
 // accessKeyHolder is the ARN of a user of the operator account.
-func accessKeyHolder(c *cluster.Cluster, user string) string {
+func accessKeyHolder(c *testcluster.Cluster, user string) string {
 	return "arn:aws:iam::" + c.Nodes[0].Config.OperatorAccountID + ":user/" + user
 }
 
@@ -325,7 +325,7 @@ func search(t *testing.T, path string, canaries map[string][]byte) {
 // another process of the same user may not look inside.
 func TestMemoryIsProtected(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Processes: true})
 	pid := c.Nodes[0].PID()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -357,7 +357,7 @@ func TestMemoryIsProtected(t *testing.T) {
 // TestUnsealAttempts covers the life of an attempt: its id is told only to who submits, cancel needs it.
 func TestUnsealAttempts(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Sealed: true})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Sealed: true})
 	n := c.Nodes[0].Client()
 	ctx := background(t)
 	a, err := n.Unseal(ctx, client.UnsealRequest{Share: kms.SensitiveString(c.Shares[0])})
@@ -383,7 +383,7 @@ func TestUnsealAttempts(t *testing.T) {
 }
 
 // give submits shares to one node, which relays them.
-func give(c *cluster.Cluster, n *cluster.Node, shares ...string) {
+func give(c *testcluster.Cluster, n *testcluster.Node, shares ...string) {
 	c.TB.Helper()
 	for _, share := range shares {
 		c.Eventually(10*time.Second, "a share", func(ctx context.Context) error {
@@ -397,7 +397,7 @@ func give(c *cluster.Cluster, n *cluster.Node, shares ...string) {
 }
 
 // staySealed watches nodes for several rounds of a relay.
-func staySealed(c *cluster.Cluster, nodes ...*cluster.Node) {
+func staySealed(c *testcluster.Cluster, nodes ...*testcluster.Node) {
 	c.TB.Helper()
 	enough := time.After(2500 * time.Millisecond)
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -423,7 +423,7 @@ func TestSealedClusterStaysSealed(t *testing.T) {
 	for name, through := range map[string]int{"through the one that relays": 0, "through another": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := cluster.Start(t, cluster.Options{Sealed: true})
+			c := testcluster.Start(t, testcluster.Options{Sealed: true})
 			c.Nodes[2].Stop()
 			give(c, c.Nodes[0], c.Shares[:3]...)
 			c.Nodes[0].WaitServing()
@@ -447,7 +447,7 @@ func TestSealedClusterStaysSealed(t *testing.T) {
 // sealed node stays so, also when it restarts; the member that was only down gets its shares.
 func TestSealedNodeStaysSealed(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Sealed: true})
+	c := testcluster.Start(t, testcluster.Options{Sealed: true})
 	down := c.Nodes[2]
 	down.Stop()
 	give(c, c.Nodes[0], c.Shares[:3]...)
@@ -470,7 +470,7 @@ func TestSealedNodeStaysSealed(t *testing.T) {
 // TestSealForgetsShares: the shares that a sealed node has so far are gone when it is told to seal.
 func TestSealForgetsShares(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	by := c.Nodes[0]
 	if _, err := c.Nodes[1].Client().Seal(background(t), &kms.SealRequest{}); err != nil {
 		t.Fatal(err)
@@ -497,8 +497,8 @@ func TestSealForgetsShares(t *testing.T) {
 // TestUnsealedNodeNamesSharesToo: who tests a share against a node that is unsealed learns the same.
 func TestUnsealedNodeNamesSharesToo(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1})
-	other := cluster.Start(t, cluster.Options{Nodes: 1, Sealed: true})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	other := testcluster.Start(t, testcluster.Options{Nodes: 1, Sealed: true})
 	for _, relayed := range []bool{false, true} {
 		submit := func(share string) (*client.UnsealAnswer, error) {
 			return c.Nodes[0].Client().Unseal(background(t), client.UnsealRequest{Share: kms.SensitiveString(share), Cluster: relayed})
@@ -514,7 +514,7 @@ func TestUnsealedNodeNamesSharesToo(t *testing.T) {
 }
 
 // auditLines returns a node's audit records of one event.
-func auditLines(t *testing.T, n *cluster.Node, event string) (lines []string) {
+func auditLines(t *testing.T, n *testcluster.Node, event string) (lines []string) {
 	t.Helper()
 	raw, err := os.ReadFile(n.Config.Audit.File)
 	if err != nil {
@@ -533,7 +533,7 @@ func auditLines(t *testing.T, n *cluster.Node, event string) (lines []string) {
 func TestSystemCallsAreAudited(t *testing.T) {
 	t.Parallel()
 	const token, wrong = "a token of the configuration", "not the token at all, and secret"
-	c := cluster.Start(t, cluster.Options{Sealed: true, Config: func(_ int, cfg *server.Config) { cfg.InitToken = token }})
+	c := testcluster.Start(t, testcluster.Options{Sealed: true, Config: func(_ int, cfg *server.Config) { cfg.InitToken = token }})
 	ctx := background(t)
 	first := c.Nodes[0].Client()
 	_, err := first.Init(ctx, client.InitRequest{Shares: 5, Threshold: 3, Again: true, InitToken: wrong})
@@ -590,7 +590,7 @@ func TestSystemCallsAreAudited(t *testing.T) {
 // not count.
 func TestInitIsNotBegunUnaudited(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Empty: true, Config: func(_ int, cfg *server.Config) { cfg.Audit.File = "/dev/full" }})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, Empty: true, Config: func(_ int, cfg *server.Config) { cfg.Audit.File = "/dev/full" }})
 	c.Leader()
 	n := c.Nodes[0].Client()
 	var index uint64

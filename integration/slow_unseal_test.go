@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -39,7 +39,7 @@ func TestNodesOpenTogether(t *testing.T) {
 	t.Parallel()
 	decrypting, finish := context.WithCancel(t.Context())
 	defer finish()
-	c := cluster.Start(t, cluster.Options{Sealed: true, Seams: func(_ int, s *server.Seams) {
+	c := testcluster.Start(t, testcluster.Options{Sealed: true, Seams: func(_ int, s *server.Seams) {
 		s.Logger = slog.New(stallsAt{"decrypting the records", decrypting})
 	}})
 	given := make(chan struct{})
@@ -73,7 +73,7 @@ func TestNodeCatchesUpBeforeItUnseals(t *testing.T) {
 	behind, catchUp := context.WithCancel(t.Context())
 	defer catchUp()
 	var stalled atomic.Bool
-	c := cluster.Start(t, cluster.Options{
+	c := testcluster.Start(t, testcluster.Options{
 		Config: func(_ int, c *server.Config) {
 			c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 1, 50*time.Millisecond
 		},

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/server"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // TestColdStartInAnyOrder starts the nodes in every order, each only when the one before had time to
@@ -26,7 +26,7 @@ func TestColdStartInAnyOrder(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			t.Parallel()
-			c := cluster.Start(t, cluster.Options{Stopped: true})
+			c := testcluster.Start(t, testcluster.Options{Stopped: true})
 			for _, i := range order {
 				c.Nodes[i].Start()
 				// The next starts when this one answers and so has begun to look around.
@@ -43,7 +43,7 @@ func TestColdStartInAnyOrder(t *testing.T) {
 }
 
 // oneCluster checks that all nodes name the same leader and the same three members.
-func oneCluster(t *testing.T, c *cluster.Cluster) {
+func oneCluster(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	c.Eventually(20*time.Second, "one cluster of all nodes", func(ctx context.Context) error {
 		var seen string
@@ -76,7 +76,7 @@ func oneCluster(t *testing.T, c *cluster.Cluster) {
 // TestRacingInits lets two nodes initialize at once: one wins, and its shares are the ones that unseal.
 func TestRacingInits(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Empty: true})
+	c := testcluster.Start(t, testcluster.Options{Empty: true})
 	c.Leader()
 	answers := make([]*client.InitAnswer, 2)
 	errs := make([]error, 2)
@@ -114,10 +114,10 @@ func (c *ahead) Boot() time.Duration { return time.Since(c.start) + time.Duratio
 func TestInitWithoutTheTime(t *testing.T) {
 	t.Parallel()
 	clocks := []*ahead{{start: time.Now()}, {start: time.Now()}, {start: time.Now()}}
-	c := cluster.Start(t, cluster.Options{Empty: true, Seams: func(i int, s *server.Seams) {
+	c := testcluster.Start(t, testcluster.Options{Empty: true, Seams: func(i int, s *server.Seams) {
 		s.Clock = clocks[i]
 		timing := s.Timing
-		s.Timing = func(to *replica.Timing) { timing(to); to.Contact = 4 * time.Second } // a node asks for the time each second
+		s.Timing = func(to *cluster.Timing) { timing(to); to.Contact = 4 * time.Second } // a node asks for the time each second
 	}})
 	leader := c.Leader()
 	for i, n := range c.Nodes {
@@ -148,7 +148,7 @@ func TestInitWithoutTheTime(t *testing.T) {
 func TestLostInitAnswer(t *testing.T) {
 	t.Parallel()
 	const token = "a token of the configuration"
-	c := cluster.Start(t, cluster.Options{Empty: true, Config: func(_ int, cfg *server.Config) { cfg.InitToken = token }})
+	c := testcluster.Start(t, testcluster.Options{Empty: true, Config: func(_ int, cfg *server.Config) { cfg.InitToken = token }})
 	c.Init() // its answer is lost
 	lost, lostKey := c.Shares, c.AccessKeyID
 	ctx := background(t)
@@ -184,8 +184,8 @@ func TestLostInitAnswer(t *testing.T) {
 // TestSharesAreNamed walks what can be wrong with a share; progress survives each of them.
 func TestSharesAreNamed(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Sealed: true})
-	other := cluster.Start(t, cluster.Options{Nodes: 1, Sealed: true})
+	c := testcluster.Start(t, testcluster.Options{Sealed: true})
+	other := testcluster.Start(t, testcluster.Options{Nodes: 1, Sealed: true})
 	n := c.Nodes[0].Client()
 	ctx := background(t)
 	submit := func(share string) (*client.UnsealAnswer, error) {
@@ -248,7 +248,7 @@ func swapped(s string) string {
 // midway included.
 func TestClusterUnseal(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Sealed: true})
+	c := testcluster.Start(t, testcluster.Options{Sealed: true})
 	ctx := background(t)
 	first := c.Nodes[0].Client()
 	give := func(i int) {
@@ -281,7 +281,7 @@ func TestClusterUnseal(t *testing.T) {
 // that never repeat: no first try fails.
 func TestCreateHereUseThere(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	ctx := background(t)
 	clients := []*client.Client{c.Nodes[0].Client(), c.Nodes[1].Client(), c.Nodes[2].Client()}
 	var wg sync.WaitGroup

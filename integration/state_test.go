@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -91,7 +91,7 @@ func disputed(all []*stored, index uint64) bool {
 }
 
 // sameState stops the nodes, to which nobody writes any more, and fails the test unless their data directories hold one state.
-func sameState(t testing.TB, c *cluster.Cluster) {
+func sameState(t testing.TB, c *testcluster.Cluster) {
 	t.Helper()
 	var applied uint64
 	c.Eventually(30*time.Second, "one applied index", func(ctx context.Context) error {

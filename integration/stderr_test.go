@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -26,12 +26,12 @@ func TestNobodyReadsStandardError(t *testing.T) {
 	t.Parallel()
 	const pipeName = "stderr.pipe"
 	script := filepath.Join(t.TempDir(), "node") // server --config DIR/config.yaml
-	text := fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\" 2>\"$(dirname \"$3\")/%s\"\n", cluster.Binary(t), pipeName)
+	text := fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\" 2>\"$(dirname \"$3\")/%s\"\n", testcluster.Binary(t), pipeName)
 	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	pipes := make([]*os.File, 3)
-	c := cluster.Start(t, cluster.Options{Processes: true, Binary: script, Config: func(i int, c *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: script, Config: func(i int, c *server.Config) {
 		c.Log.Level = "debug"
 		path := filepath.Join(filepath.Dir(c.Audit.File), pipeName)
 		err := syscall.Mkfifo(path, 0o600)

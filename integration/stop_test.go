@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -16,7 +16,7 @@ import (
 // served; a second signal ends the wait, and the node ends in order.
 func TestStopIsToldFirst(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true, Config: func(_ int, c *server.Config) { c.StopDelay = time.Minute }})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) { c.StopDelay = time.Minute }})
 	n := c.Leader()
 	key := createKey(t, n.Client(), "served to the end")
 	if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
@@ -64,9 +64,9 @@ func TestStopIsToldFirst(t *testing.T) {
 // request is lost.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	l := userLoad(t, c.Client(), 6)
-	restart := func(n *cluster.Node) {
+	restart := func(n *testcluster.Node) {
 		if err := syscall.Kill(n.PID(), syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
@@ -44,7 +44,7 @@ type tenant struct {
 	keys    []string // of the account, sorted
 }
 
-func newTenant(t *testing.T, c *cluster.Cluster, name string) *tenant {
+func newTenant(t *testing.T, c *testcluster.Cluster, name string) *tenant {
 	t.Helper()
 	ctx := background(t)
 	a, err := c.Client().CreateAccount(ctx, &kms.CreateAccountRequest{Name: name})
@@ -399,7 +399,7 @@ var namesNobody = []*kms.Operation{kms.OpCreateKey, kms.OpGenerateRandom, kms.Op
 // every node: all is refused, in the same words as for objects that do not exist, and nothing changes.
 func TestTenantsAreApart(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
 	a, b := newTenant(t, c, "first"), newTenant(t, c, "second")
 	a.equip(t, true)
 	b.equip(t, false)
@@ -593,7 +593,7 @@ func (n *tenant) hasNoKeyStores(t *testing.T, cl *client.Client) {
 // TestTenantsIdempotencyKeysAreApart uses one idempotency key in two accounts: two keys are made.
 func TestTenantsIdempotencyKeysAreApart(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 1})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
 	a, b := newTenant(t, c, "first"), newTenant(t, c, "second")
 	token := client.IdempotencyKey(rand.Text())
 	ctx := background(t)
@@ -614,7 +614,7 @@ func TestTenantsIdempotencyKeysAreApart(t *testing.T) {
 // is refused in the words that an unknown access key is refused in.
 func TestDisabledAccount(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	bound(t, c, "1h") // a wait for a lease's end would fail
 	a, b := newTenant(t, c, "leaves"), newTenant(t, c, "stays")
 	ctx := background(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/tpm/tpmtest"
 	"github.com/lockstep-kms/lockstep/server"
@@ -17,7 +17,7 @@ import (
 // withTPMs starts three processes, each with a TPM of its own, and adds their keys with the commands of the page.
 func withTPMs(t *testing.T, scheme string) (r *rekeying, tpms []*tpmtest.Emulator, add func(i int)) {
 	tpms = []*tpmtest.Emulator{tpmtest.Start(t), tpmtest.Start(t), tpmtest.Start(t)}
-	r = rekeyingOf(t, cluster.Options{Processes: true, Config: func(i int, c *server.Config) { c.AutoUnseal = scheme + tpms[i].Path }})
+	r = rekeyingOf(t, testcluster.Options{Processes: true, Config: func(i int, c *server.Config) { c.AutoUnseal = scheme + tpms[i].Path }})
 	lines := pageBlock(t, "../docs/operations/auto-unseal.md", "## A TPM")
 	add = func(i int) {
 		t.Helper()
@@ -68,7 +68,7 @@ func TestUnsealByPeers(t *testing.T) {
 	t.Parallel()
 	r, tpms, _ := withTPMs(t, "peer:")
 	nodes := r.c.Nodes
-	stays := func(n *cluster.Node, why string) {
+	stays := func(n *testcluster.Node, why string) {
 		t.Helper()
 		r.c.Eventually(time.Minute, n.Name+" to log that "+why, func(context.Context) error {
 			if log, err := os.ReadFile(filepath.Join(n.Dir, "server.log")); err != nil || !strings.Contains(string(log), why) {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/verify"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -37,7 +37,7 @@ type trailLine struct {
 	link chain.Link
 }
 
-func readTrail(t *testing.T, n *cluster.Node) (all []trailLine) {
+func readTrail(t *testing.T, n *testcluster.Node) (all []trailLine) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(n.Dir, "audit.jsonl"))
 	if err != nil {
@@ -58,7 +58,7 @@ func readTrail(t *testing.T, n *cluster.Node) (all []trailLine) {
 }
 
 // anchorOf returns what the cluster has of a node's trail.
-func anchorOf(ctx context.Context, c *cluster.Cluster, through, of *cluster.Node) (a kms.AuditAnchorEntry, clusterID string, err error) {
+func anchorOf(ctx context.Context, c *testcluster.Cluster, through, of *testcluster.Node) (a kms.AuditAnchorEntry, clusterID string, err error) {
 	answer, err := through.Client().GetAuditCheckpoint(ctx)
 	if err != nil {
 		return a, "", err
@@ -75,7 +75,7 @@ func anchorOf(ctx context.Context, c *cluster.Cluster, through, of *cluster.Node
 // knows of says so, in the trail itself.
 func TestAuditAnchors(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	node, other := c.Followers()[0], c.Leader()
 	key := createKey(t, node.Client(), "anchored")
 	c.Eventually(30*time.Second, "every node is anchored", func(ctx context.Context) error {
@@ -151,7 +151,7 @@ func TestAuditAnchors(t *testing.T) {
 // TestRotationIsAnchored: the head that ends a rotated file is followed by one that is anchored at once, not at the next minute.
 func TestRotationIsAnchored(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) { cfg.Audit.MaxSize = 1 << 20 }})
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) { cfg.Audit.MaxSize = 1 << 20 }})
 	node, other := c.Followers()[0], c.Leader()
 	key := createKey(t, node.Client(), "rotated")
 	var before uint64
@@ -189,7 +189,7 @@ func TestRotationIsAnchored(t *testing.T) {
 // node is killed while it compresses.
 func TestCompressedRecordsAreFound(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true, Config: func(_ int, cfg *server.Config) { cfg.Audit.MaxSize = 1 << 20 }})
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Config: func(_ int, cfg *server.Config) { cfg.Audit.MaxSize = 1 << 20 }})
 	node, other := c.Followers()[0], c.Leader()
 	key := createKey(t, node.Client(), "compressed")
 	long := map[string]string{"context": strings.Repeat("x", 1000), "more": strings.Repeat("y", 1000), "most": strings.Repeat("z", 1000)}
@@ -217,12 +217,12 @@ func TestCompressedRecordsAreFound(t *testing.T) {
 	node.Unseal()
 	node.WaitServing()
 	fill(3)
-	for _, n := range []*cluster.Node{node, other} {
+	for _, n := range []*testcluster.Node{node, other} {
 		if all, _, silent := lookUp(t, n, kms.LookupEventsRequest{EventName: "CreateKey"}); len(all) != 1 || all[0].Additional.Node != node.Name || silent != 0 {
 			t.Errorf("through %s: %+v, %d silent", n.Name, all, silent)
 		}
 	}
-	if out, err := exec.Command(cluster.Binary(t), "audit", "verify", node.Dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command(testcluster.Binary(t), "audit", "verify", node.Dir).CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 }
@@ -231,7 +231,7 @@ func TestCompressedRecordsAreFound(t *testing.T) {
 // serves again by itself.
 func TestLeaderThatCannotAuditHandsOver(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Config: func(_ int, cfg *server.Config) {
+	c := testcluster.Start(t, testcluster.Options{Config: func(_ int, cfg *server.Config) {
 		cfg.Audit.File = filepath.Join(filepath.Dir(cfg.DataDir), "audit", "audit.jsonl")
 	}})
 	leader := c.Leader()
@@ -240,7 +240,7 @@ func TestLeaderThatCannotAuditHandsOver(t *testing.T) {
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
 	}
-	encrypt := func(ctx context.Context, n *cluster.Node) error {
+	encrypt := func(ctx context.Context, n *testcluster.Node) error {
 		_, err := n.Client().Encrypt(ctx, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
 		return err
 	}
@@ -265,7 +265,7 @@ func TestLeaderThatCannotAuditHandsOver(t *testing.T) {
 // TestTrailOfCrashes: a node that is killed again and again, sealed or not, leaves a trail that verifies.
 func TestTrailOfCrashes(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Processes: true})
+	c := testcluster.Start(t, testcluster.Options{Processes: true})
 	n := c.Followers()[0]
 	key := createKey(t, n.Client(), "crashes")
 	encrypt := func(ctx context.Context) error {
@@ -313,7 +313,7 @@ func TestTrailOfCrashes(t *testing.T) {
 }
 
 // verified holds a node's trail against the cluster's checkpoint.
-func verified(t *testing.T, c *cluster.Cluster, n *cluster.Node) {
+func verified(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	answer, err := c.Leader().Client().GetAuditCheckpoint(background(t))
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -49,7 +49,7 @@ type question struct {
 var passing = []string{"last_use", "recent_callers", "last_used_at", "operations", "message", "request_id", "tracking_start_date"}
 
 // client returns what sends the requests of a caller.
-func (s *transcript) client(t *testing.T, c *cluster.Cluster, as string) *http.Client {
+func (s *transcript) client(t *testing.T, c *testcluster.Cluster, as string) *http.Client {
 	t.Helper()
 	if s.clients[as] != nil {
 		return s.clients[as]
@@ -72,7 +72,7 @@ func (s *transcript) client(t *testing.T, c *cluster.Cluster, as string) *http.C
 }
 
 // send sends a question's request to a node. Like a client, it tries again while the node cannot confirm that it is up to date.
-func (s *transcript) send(t *testing.T, c *cluster.Cluster, n *cluster.Node, q *question) (status int, answer any) {
+func (s *transcript) send(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, q *question) (status int, answer any) {
 	t.Helper()
 	unconfirmed := map[string]any{"error": map[string]any{"code": "cannot_confirm"}}
 	c.Eventually(time.Minute, q.Call+" to "+n.Name, func(context.Context) error {
@@ -84,7 +84,7 @@ func (s *transcript) send(t *testing.T, c *cluster.Cluster, n *cluster.Node, q *
 	return status, answer
 }
 
-func (s *transcript) sendOnce(t *testing.T, c *cluster.Cluster, n *cluster.Node, q *question) (status int, answer any) {
+func (s *transcript) sendOnce(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, q *question) (status int, answer any) {
 	t.Helper()
 	method, path, _ := strings.Cut(q.Call, " ")
 	h, err := http.NewRequestWithContext(background(t), method, n.APIAddr+path, bytes.NewReader(q.Body))
@@ -191,7 +191,7 @@ func missing(was, is any, at string) string {
 }
 
 // askAgain puts every question to a node; its answers must hold what they held.
-func (s *transcript) askAgain(t *testing.T, c *cluster.Cluster, n *cluster.Node) {
+func (s *transcript) askAgain(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	for _, q := range s.Questions {
 		status, answer := s.send(t, c, n, &q)
@@ -215,7 +215,7 @@ var malformed = map[string]any{"error": map[string]any{"code": string(kms.CodeIn
 type author struct {
 	transcript
 	t    *testing.T
-	c    *cluster.Cluster
+	c    *testcluster.Cluster
 	next int
 }
 
@@ -240,7 +240,7 @@ func (v value) at(path string) string {
 	return text
 }
 
-func (a *author) node() *cluster.Node {
+func (a *author) node() *testcluster.Node {
 	a.next = (a.next + 1) % len(a.c.Nodes)
 	return a.c.Nodes[a.next]
 }

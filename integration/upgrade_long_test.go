@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/level"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -26,19 +26,19 @@ import (
 // commands are those of docs/upgrades.md.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for release := range cluster.Commits {
+	for release := range testcluster.Commits {
 		t.Run(fmt.Sprint("release", release), func(t *testing.T) { rollingUpgrade(t, release) })
 	}
 }
 
 func rollingUpgrade(t *testing.T, release int) {
 	t.Parallel()
-	before, now := cluster.Release(t, cluster.Commits[release]), cluster.Binary(t)
-	c := cluster.Start(t, cluster.Options{Processes: true, Binary: before, Config: func(_ int, cfg *server.Config) {
+	before, now := testcluster.Release(t, testcluster.Commits[release]), testcluster.Binary(t)
+	c := testcluster.Start(t, testcluster.Options{Processes: true, Binary: before, Config: func(_ int, cfg *server.Config) {
 		cfg.Raft.CheckpointInterval = 200 * time.Millisecond                             // the nodes compare digests at each
 		cfg.Raft.SnapshotThreshold, cfg.Raft.SnapshotInterval = 50, 100*time.Millisecond // each start begins with a snapshot
 	}})
-	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*cluster.Node]*load{}}
+	u := &upgrade{t: t, c: c, key: createKey(t, c.Client(), "under load"), loads: map[*testcluster.Node]*load{}}
 	order := append(c.Followers(), c.Leader()) // the leader last, as operators do it
 	for _, n := range order {
 		u.begin(n)
@@ -103,17 +103,17 @@ func (u *upgrade) role() {
 }
 
 // tagged asks a node for a session whose token has a field of level 2.
-func (u *upgrade) tagged(n *cluster.Node) (*kms.SessionAnswer, error) {
+func (u *upgrade) tagged(n *testcluster.Node) (*kms.SessionAnswer, error) {
 	return u.c.NewClient(u.user.AccessKey.AccessKeyID, string(u.user.SecretAccessKey), n).AssumeRole(background(u.t),
 		&kms.AssumeRoleRequest{RoleARN: u.clerk, RoleSessionName: "tagged", Tags: map[string]string{"team": "blue"}, TransitiveTagKeys: []string{"team"}})
 }
 
 // between asks a node of this release, beside nodes and a leader of an earlier one, for what needs all of them, and
 // for what does not.
-func (u *upgrade) between(n *cluster.Node, release int) {
+func (u *upgrade) between(n *testcluster.Node, release int) {
 	u.t.Helper()
 	ctx := background(u.t)
-	runs := fmt.Sprintf("runs release %d (%s)", release, cluster.Commits[release][:12])
+	runs := fmt.Sprintf("runs release %d (%s)", release, testcluster.Commits[release][:12])
 	if _, err := n.Client().TakeLevel(ctx); kms.CodeOf(err) != kms.CodeConflict ||
 		!strings.Contains(err.Error(), runs) {
 		u.t.Errorf("taking the level beside nodes of release %d: %v", release, err)
@@ -140,7 +140,7 @@ func (u *upgrade) follow(section string, block int) string {
 
 // leftBehind starts a node with a release that the cluster has left behind, with its data or as a new one: it has no part in anything,
 // the others do not mind, and with the newer release it goes on.
-func (u *upgrade) leftBehind(n *cluster.Node, before, now string, anew bool) {
+func (u *upgrade) leftBehind(n *testcluster.Node, before, now string, anew bool) {
 	u.t.Helper()
 	u.loads[n].end(u.t)
 	delete(u.loads, n)
@@ -178,10 +178,10 @@ func (u *upgrade) leftBehind(n *cluster.Node, before, now string, anew bool) {
 // upgrade is a cluster under load while its program is exchanged.
 type upgrade struct {
 	t     *testing.T
-	c     *cluster.Cluster
+	c     *testcluster.Cluster
 	key   string
-	loads map[*cluster.Node]*load // crypto load, of the nodes that are up
-	user  *kms.AccessKeyAnswer    // who may ask for a session of clerk
+	loads map[*testcluster.Node]*load // crypto load, of the nodes that are up
+	user  *kms.AccessKeyAnswer        // who may ask for a session of clerk
 	clerk string
 
 	stop func() // ends the creation of keys
@@ -191,7 +191,7 @@ type upgrade struct {
 }
 
 // begin puts load on a node that serves.
-func (u *upgrade) begin(n *cluster.Node) {
+func (u *upgrade) begin(n *testcluster.Node) {
 	u.t.Helper()
 	if err := roundTrip(background(u.t), u.key, n.Client(), n.Client()); err != nil { // by now it must know the key
 		u.t.Fatalf("%s: %v", n.Name, err)
@@ -200,7 +200,7 @@ func (u *upgrade) begin(n *cluster.Node) {
 }
 
 // exchange stops a node, which callers have left, and starts it with another program. Meanwhile and afterwards keys are made.
-func (u *upgrade) exchange(n *cluster.Node, binary string) {
+func (u *upgrade) exchange(n *testcluster.Node, binary string) {
 	u.t.Helper()
 	u.loads[n].end(u.t)
 	delete(u.loads, n)

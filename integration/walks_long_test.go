@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -29,7 +29,7 @@ func TestRestoreKilled(t *testing.T) {
 		var later string
 		p.walkRestore(func() { later = createKey(t, p.c.Client(), "made after the backup") }, func() bool {
 			p.reopen()
-			return p.agreed("the later key is gone", func(ctx context.Context, n *cluster.Node) (bool, error) {
+			return p.agreed("the later key is gone", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 				_, err := n.Client().DescribeKey(ctx, &kms.DescribeKeyRequest{KeyID: later})
 				return refusedWith(kms.CodeNotFound, err)
 			})
@@ -55,7 +55,7 @@ func TestRestoreKilled(t *testing.T) {
 }
 
 // initializedAfterReplay reports whether a node has keys. Any node looks empty until it has replayed its log, so "no" counts only after a write.
-func initializedAfterReplay(ctx context.Context, n *cluster.Node) (bool, error) {
+func initializedAfterReplay(ctx context.Context, n *testcluster.Node) (bool, error) {
 	written := n.Client().StageSnapshot(ctx, &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0", 32), Part: 1, Data: []byte{0}})
 	h, err := n.Client().Health(ctx)
 	if err != nil {
@@ -93,7 +93,7 @@ func (p *powerCuts) walkRestore(diverge func(), restored func() bool) {
 			if !restored() {
 				p.t.Fatal("the restore was undone")
 			}
-			return p.agreed("the state is released", func(ctx context.Context, n *cluster.Node) (bool, error) {
+			return p.agreed("the state is released", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 				h, err := n.Client().Health(ctx)
 				return err == nil && !strings.Contains(h.Warning, "snapshot release"), err
 			})
@@ -113,7 +113,7 @@ func TestRootAccessKeyKilled(t *testing.T) {
 	const line = "lockstep operator root-access-key -o json"
 	p.walk(persisting{name: "the new access key", command: fixed(line, "/root-access-key"), applied: func() bool {
 		p.c.Unseal()
-		replaced := p.agreed("the old key is refused", func(ctx context.Context, n *cluster.Node) (bool, error) {
+		replaced := p.agreed("the old key is refused", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 			_, err := n.Client().GetCallerIdentity(ctx)
 			return refusedWith(kms.CodeUnauthenticated, err)
 		})
@@ -137,10 +137,10 @@ func TestAutoUnsealKilled(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "unseal.key")
 	check(t, provider.WriteFile(file))
-	p := newPowerCuts(t, rekeyingOf(t, cluster.Options{Processes: true, Config: func(_ int, c *server.Config) { c.AutoUnseal = "file:" + file }}))
+	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Processes: true, Config: func(_ int, c *server.Config) { c.AutoUnseal = "file:" + file }}))
 	var name string
 	added := func() bool {
-		unsealed := p.agreed("they unseal themselves", func(ctx context.Context, n *cluster.Node) (bool, error) {
+		unsealed := p.agreed("they unseal themselves", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 			h, err := n.Client().Health(ctx)
 			if err != nil || !h.CanServeCrypto && h.AutoUnseal != ceremony.AutoUnsealMissing {
 				return false, notYet("%+v, %v", h, err)
@@ -167,7 +167,7 @@ func TestAutoUnsealKilled(t *testing.T) {
 // after it was repeated.
 func TestAllowKilled(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Nodes: 4, Processes: true, Stopped: true, Config: func(i int, c *server.Config) { c.Peers = c.Peers[:i+1] }})
+	c := testcluster.Start(t, testcluster.Options{Nodes: 4, Processes: true, Stopped: true, Config: func(i int, c *server.Config) { c.Peers = c.Peers[:i+1] }})
 	all := c.Nodes
 	c.Nodes = all[:1]
 	all[0].Start()
@@ -193,8 +193,8 @@ func TestAllowKilled(t *testing.T) {
 // TestRemoveKilled kills every node around removing one. It then is a working voter or no member at all.
 func TestRemoveKilled(t *testing.T) {
 	t.Parallel()
-	p := newPowerCuts(t, rekeyingOf(t, cluster.Options{Nodes: 4, Processes: true}))
-	var leaving *cluster.Node
+	p := newPowerCuts(t, rekeyingOf(t, testcluster.Options{Nodes: 4, Processes: true}))
+	var leaving *testcluster.Node
 	p.walk(persisting{name: "remove",
 		command: func() (string, string) {
 			n := p.c.Followers()[0]
@@ -204,9 +204,9 @@ func TestRemoveKilled(t *testing.T) {
 		},
 		applied: func() bool {
 			all := p.c.Nodes
-			p.c.Nodes = slices.DeleteFunc(slices.Clone(all), func(n *cluster.Node) bool { return n == leaving })
+			p.c.Nodes = slices.DeleteFunc(slices.Clone(all), func(n *testcluster.Node) bool { return n == leaving })
 			p.reopen()
-			removed := p.agreed(leaving.Name+" is removed", func(ctx context.Context, n *cluster.Node) (bool, error) {
+			removed := p.agreed(leaving.Name+" is removed", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 				m, err := memberSeenBy(ctx, n, leaving.Name)
 				if err != nil || m == nil {
 					return true, err
@@ -230,7 +230,7 @@ func TestVoteChangesKilled(t *testing.T) {
 	var name string
 	demoted := func() bool {
 		p.reopen()
-		return p.agreed(name+" is demoted", func(ctx context.Context, n *cluster.Node) (bool, error) {
+		return p.agreed(name+" is demoted", func(ctx context.Context, n *testcluster.Node) (bool, error) {
 			m, err := memberSeenBy(ctx, n, name)
 			if err != nil || m == nil || m.Voter == m.Demoted {
 				return false, notYet("%+v, %v", m, err)
@@ -252,7 +252,7 @@ func TestVoteChangesKilled(t *testing.T) {
 }
 
 // memberSeenBy returns what a node lists for a member, or nil.
-func memberSeenBy(ctx context.Context, n *cluster.Node, name string) (*kms.Member, error) {
+func memberSeenBy(ctx context.Context, n *testcluster.Node, name string) (*kms.Member, error) {
 	answer, err := n.Client().Members(ctx)
 	if err != nil {
 		return nil, err

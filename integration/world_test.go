@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -38,7 +38,7 @@ func worldly(_ int, cfg *server.Config) {
 }
 
 // newWorld makes an account and everything in it. Each kind of record is written, most are changed, some are deleted.
-func newWorld(t *testing.T, c *cluster.Cluster, issuer *oidctest.Issuer) *world {
+func newWorld(t *testing.T, c *testcluster.Cluster, issuer *oidctest.Issuer) *world {
 	t.Helper()
 	w := &world{author: &author{t: t, c: c}, issuer: issuer}
 	w.Callers = map[string]caller{"operator": basic(c.AccessKeyID, c.SecretAccessKey), "nobody": {}}

@@ -24,13 +24,13 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
 // keyStore is an external key store of AWS KMS: it signs as AWS KMS does, no more than host, time and body.
 type keyStore struct {
-	c          *cluster.Cluster
+	c          *testcluster.Cluster
 	id, secret string
 	region     string // that AWS KMS calls from
 	service    string
@@ -161,7 +161,7 @@ type xks struct {
 // Calls go from node to node.
 func TestXKS(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{})
+	c := testcluster.Start(t, testcluster.Options{})
 	bound(t, c, "3s")
 	root := c.Client()
 	x := &xks{key: createKey(t, root, "behind AWS"), disabled: createKey(t, root, "off")}
@@ -189,7 +189,7 @@ func TestXKS(t *testing.T) {
 }
 
 // storeOf returns a key store with the access key of a new user who has a policy.
-func storeOf(t testing.TB, c *cluster.Cluster, user string, policy kms.PolicyDocument) keyStore {
+func storeOf(t testing.TB, c *testcluster.Cluster, user string, policy kms.PolicyDocument) keyStore {
 	t.Helper()
 	ctx, root := background(t), c.Client()
 	if _, err := root.CreateUser(ctx, &kms.CreateUserRequest{Name: user}); err != nil {

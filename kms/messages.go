@@ -17,7 +17,7 @@ type (
 // Requests and answers of the operations. The json names are those of the REST door; a field
 // tagged `path` is filled from the path, one tagged `query` from the query string, and neither is
 // accepted in a body. Doors with other spellings derive them from the Go names, which are AWS's. The tag `is` says what a
-// member may hold, see package kms/check; refusals come in the order of the fields. Those of changes do not move, and later ones come
+// member may hold, see package service/validate; refusals come in the order of the fields. Those of changes do not move, and later ones come
 // last with the tag `since`, their release: a change that is sent again to a node of another release is known by them. Here are
 // those of aliases, accounts, settings and the cluster; messages_keys.go, messages_crypto.go, messages_stores.go, messages_audit.go and messages_iam.go have the others.
 type (

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/lockstep-kms/lockstep/aead"
-	"github.com/lockstep-kms/lockstep/mac"
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/mac"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 // The keyring in clear, as it is wrapped and as it lies in locked memory, numbers big-endian:

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/fxamacker/cbor/v2"
-	"github.com/lockstep-kms/lockstep/aead"
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 // Bounds of an encoded Config.

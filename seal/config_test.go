@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/fxamacker/cbor/v2"
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 

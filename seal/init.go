@@ -4,9 +4,9 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // Params says how the unseal key is split.

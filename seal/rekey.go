@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // Prove refuses who does not have a threshold of the shares of c, the cluster's configuration. Errors are those of Config.Open.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 

@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 	"strings"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // A share as bytes:

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
 )
 
 // A token, numbers big-endian:

@@ -1,7 +1,7 @@
 package seal
 
 import (
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 

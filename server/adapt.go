@@ -7,12 +7,12 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server/replica"
-	"github.com/lockstep-kms/lockstep/server/replica/rpc"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
 // replicaOf is the replica as the service sees it: the same methods, with the product's one error type.
-type replicaOf struct{ *replica.Replica }
+type replicaOf struct{ *cluster.Replica }
 
 // Propose implements gate.Replica.
 func (r replicaOf) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {

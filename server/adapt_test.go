@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server/replica/rpc"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
 // TestEveryReplicaErrorHasACode reads the replica's kinds from its source: each has a code outside,

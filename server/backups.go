@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/backup/place"
-	"github.com/lockstep-kms/lockstep/server/snapshots"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
 // spare is how much of a disk backups never take: the log or the audit trail may be on it, and the node lives by them.
@@ -26,8 +26,8 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 	if b.Retain != 0 && b.Retain < time.Hour {
 		bad("backup.retain: at least 1h, or 0 for ever")
 	}
-	to, err := place.At(b.To, func(string) string { return "" })
-	switch _, directory := to.(place.Directory); {
+	to, err := store.At(b.To, func(string) string { return "" })
+	switch _, directory := to.(store.Directory); {
 	case err != nil:
 		bad("backup.to: %w", err)
 	case b.To == "-":
@@ -38,11 +38,11 @@ func (c *Config) validateBackup(bad func(string, ...any)) {
 }
 
 // backupPlace returns the directory or bucket, without touching it.
-func backupPlace(to string) (place.Place, error) {
-	if !strings.HasPrefix(to, place.Scheme) {
-		return place.Directory{Path: to, Spare: spare}, nil
+func backupPlace(to string) (store.Place, error) {
+	if !strings.HasPrefix(to, store.Scheme) {
+		return store.Directory{Path: to, Spare: spare}, nil
 	}
-	b, err := place.NewBucket(to, os.Getenv)
+	b, err := store.NewBucket(to, os.Getenv)
 	if err != nil {
 		return nil, fmt.Errorf("backup.to: %w", err)
 	}
@@ -59,7 +59,7 @@ func (s *Server) openBackups(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	n.Backups = &snapshots.Schedule{Keeper: n.Keeper, Place: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
+	n.Backups = &backup.Schedule{Keeper: n.Keeper, Place: to, Every: cfg.Backup.Schedule, Retain: cfg.Backup.Retain,
 		Turn: n.mayBackUp, Tell: func(event, file string) { n.tell(event, audit.Pair{Key: "file", Value: file}) }, Logger: s.logs.Of("service")}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -3,8 +3,8 @@ package server
 import (
 	"context"
 
-	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 // RestoreSnapshot implements gate.Cluster. It is the Keeper's, and also takes a ticket for the key shares.

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/audit/chain"
 	"github.com/lockstep-kms/lockstep/audit/sink"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
-	"github.com/lockstep-kms/lockstep/server/replica"
 	"github.com/lockstep-kms/lockstep/server/settings"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -505,8 +505,8 @@ func (c *Config) validatePeers(bad func(string, ...any)) {
 	if c.PeerTLS.CAFile == "" || c.PeerTLS.CertFile == "" || c.PeerTLS.KeyFile == "" {
 		bad("peer_tls: ca_file, cert_file and key_file are needed ('lockstep cert ca' and 'lockstep cert node' make them)")
 	}
-	if len(c.Peers) > replica.MaxMembers {
-		bad("peers: a cluster has at most %d nodes, not %d", replica.MaxMembers, len(c.Peers))
+	if len(c.Peers) > cluster.MaxMembers {
+		bad("peers: a cluster has at most %d nodes, not %d", cluster.MaxMembers, len(c.Peers))
 		return
 	}
 	self := false

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/vault"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
 	"github.com/lockstep-kms/lockstep/server/logs"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // failing is a service that fails every call in the same way, or answers what no door can render.

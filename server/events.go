@@ -7,7 +7,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // The names of what this node tells of itself, beside the replica's.
@@ -129,8 +129,8 @@ func (n *node) event(name string) *audit.Record {
 }
 
 // heard records an event of the replica, and seals a node that was removed.
-func (n *node) heard(e replica.Event) {
-	if e.Name == replica.EventRemoved {
+func (n *node) heard(e cluster.Event) {
+	if e.Name == cluster.EventRemoved {
 		defer func() { go n.sealOnPurpose(context.Background(), "the cluster, which has removed this node", false) }()
 	}
 	details := []audit.Pair{}

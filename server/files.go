@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/sink"
-	"github.com/lockstep-kms/lockstep/metrics"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
-	"github.com/lockstep-kms/lockstep/secret"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 

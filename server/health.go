@@ -8,15 +8,15 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/server/replica"
-	"github.com/lockstep-kms/lockstep/server/replica/rpc"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
 // Health implements sys.Node.
 func (n *node) Health() sys.Health { return n.health(n.replica.Status()) }
 
 // health is Health by what the replica says.
-func (n *node) health(st replica.Status) sys.Health {
+func (n *node) health(st cluster.Status) sys.Health {
 	_, revision, configErr := n.sealConfig()
 	h := sys.Health{Name: n.cfg.Name, Version: n.version, Initialized: n.initialized(revision), Sealed: n.catalog.Sealed(),
 		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied, LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.replica.LevelsSeen()), Backup: n.Backups.State(), AutoUnseal: n.unattended.State(),

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/level"
+	"github.com/lockstep-kms/lockstep/fsm/level"
 )
 
 const (

@@ -9,12 +9,12 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/catalog"
-	"github.com/lockstep-kms/lockstep/kms/identities"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/recipient"
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/iam"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -49,8 +49,8 @@ func (n *node) Init(ctx context.Context, who sys.Caller, r *sys.InitRequest) (*s
 // made is what an init made and nobody else has.
 type made struct {
 	shares    []secret.Bytes
-	encrypted []string          // the shares as files of age, when there are recipients
-	first     *identities.First // nil when it was not made
+	encrypted []string   // the shares as files of age, when there are recipients
+	first     *iam.First // nil when it was not made
 }
 
 func (m made) wipe() {
@@ -120,7 +120,7 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 
 // proposeFirst has the first records written in place of those of revision. A refusal says that another init was first only when the
 // state does: in a cluster that has just formed, nodes do not know the log's time yet, and what they propose is refused as stale.
-func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (*identities.First, error) {
+func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier, revision uint64) (*iam.First, error) {
 	for range initAttempts {
 		txn, first, err := n.firstTransaction(c, b, revision)
 		if err != nil {
@@ -168,10 +168,10 @@ func (n *node) mayInit(who sys.Caller, r *sys.InitRequest) error {
 
 // firstTransaction seals the first records. When it replaces an earlier init (revision > 0) it also
 // deletes that one's records, which nobody can read any more.
-func (n *node) firstTransaction(c seal.Config, b *seal.Barrier, revision uint64) (*fsm.Txn, *identities.First, error) {
+func (n *node) firstTransaction(c seal.Config, b *seal.Barrier, revision uint64) (*fsm.Txn, *iam.First, error) {
 	view := n.fsm.View()
 	next := max(view.Index(), revision) + 1
-	first, err := identities.FirstRecords(b, n.cfg.OperatorAccountID, n.replica.LogNow(), view.Index())
+	first, err := iam.FirstRecords(b, n.cfg.OperatorAccountID, n.replica.LogNow(), view.Index())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth/oidc"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // issuers returns where OpenID Connect issuers are asked for their documents.
@@ -21,7 +21,7 @@ func (n *node) issuers() (oidc.Reach, error) {
 		defer cancel()
 		members, _ := n.replica.Members(brief)
 		// Names are looked up in the time of the fetch: if that runs out, nothing is fetched either.
-		return n.cfg.serves(at) || slices.ContainsFunc(members, func(m replica.Member) bool { return n.cfg.servedBy(ctx, m, at) })
+		return n.cfg.serves(at) || slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.servedBy(ctx, m, at) })
 	}
 	return reach, err
 }
@@ -40,7 +40,7 @@ func (c *Config) serves(at netip.AddrPort) bool {
 
 // servedBy reports whether another node serves at an address: the other nodes, or the API at the port that this node has for it. What
 // clients are told counts where this node's own is no proxy's: that one may serve issuers, too.
-func (c *Config) servedBy(ctx context.Context, m replica.Member, at netip.AddrPort) bool {
+func (c *Config) servedBy(ctx context.Context, m cluster.Member, at netip.AddrPort) bool {
 	host, _, _ := net.SplitHostPort(m.PeerAddr)
 	api := portOf(c.APIListen)
 	if (at.Port() == portOf(m.PeerAddr) || at.Port() == api) && leadsTo(ctx, host, at.Addr()) {

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // TestNodesPorts: no issuer is looked for where a node serves. Nothing is dialled.
@@ -31,7 +31,7 @@ func TestNodesPorts(t *testing.T) {
 		{proxied, "https://198.51.100.1", "192.0.2.2:8200", true},
 	} {
 		at := netip.MustParseAddrPort(c.at)
-		other := replica.Member{PeerAddr: "192.0.2.2:8301", APIAddr: c.api}
+		other := cluster.Member{PeerAddr: "192.0.2.2:8301", APIAddr: c.api}
 		if got := c.config.serves(at) || c.config.servedBy(t.Context(), other, at); got != c.want {
 			t.Errorf("%s, with %s and %s: %v", c.at, c.config.APIAddr, c.api, got)
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/level"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 )
 
 // Level implements gate.Cluster.
@@ -24,7 +24,7 @@ func (n *node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 	return index, kmsError(err)
 }
 
-func levelAnswer(s replica.Levels) *kms.LevelAnswer {
+func levelAnswer(s cluster.Levels) *kms.LevelAnswer {
 	a := &kms.LevelAnswer{Taken: s.Level, Next: s.Next, Held: s.Held, WaitingFor: s.Waiting, Reason: s.Reason, GoingBack: level.GoingBack(s.Level)}
 	if s.Due != 0 {
 		due := time.UnixMilli(s.Due).UTC()

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/metrics"
 	"github.com/lockstep-kms/lockstep/server/disk"
+	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/kms/service"
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/peerunseal"
+	"github.com/lockstep-kms/lockstep/service"
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/sys"
@@ -24,14 +24,14 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/catalog"
-	"github.com/lockstep-kms/lockstep/metrics"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/collect"
 	"github.com/lockstep-kms/lockstep/server/disk"
-	"github.com/lockstep-kms/lockstep/server/replica"
-	"github.com/lockstep-kms/lockstep/server/snapshots"
+	"github.com/lockstep-kms/lockstep/server/metrics"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -39,7 +39,7 @@ import (
 // node is what the system door and the cluster operations act on: this node's seal, its place in
 // the cluster, and the relay of shares to the others.
 type node struct {
-	*snapshots.Keeper
+	*backup.Keeper
 
 	cfg        Config
 	version    string
@@ -48,7 +48,7 @@ type node struct {
 	dir        *storage.Dir
 	fsm        *fsm.FSM
 	catalog    *catalog.Catalog
-	replica    *replica.Replica
+	replica    *cluster.Replica
 	transport  *transport.Transport
 	unsealer   *seal.Unsealer
 	relay      *seal.Relay

@@ -6,8 +6,8 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/trace"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 

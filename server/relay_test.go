@@ -11,8 +11,8 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/catalog"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 func TestReadShare(t *testing.T) {

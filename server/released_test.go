@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/released"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
 // TestReleased holds the settings, in files and as variables, against what release 1 had. Their flags are those of a command.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/kms/cluster"
+	"github.com/lockstep-kms/lockstep/service/operator"
 )
 
 const eventRestore = "RestoreCluster"
@@ -35,7 +35,7 @@ func (s *Server) keepPreviousStates() {
 		n.log.Warn("an unfinished backup from before a restore could not be removed", "error", err)
 	}
 	s.background("states from before restores", func(ctx context.Context) {
-		for beat.Wait(ctx, 10*time.Minute) {
+		for tick.Wait(ctx, 10*time.Minute) {
 			if may, _ := n.mayBackUp(); !may { // A node that is cut off cannot know whether deletions are held.
 				continue
 			}
@@ -68,7 +68,7 @@ func (n *node) RestoreFirst(ctx context.Context, who sys.Caller, q *ceremony.Res
 	rec := n.called(ctx, who, eventRestore, audit.Bool("drill", q.Drill))
 	answer, err := n.restoreFirst(ctx, who, q)
 	if err == nil {
-		rec.Response = cluster.RestoreElements(answer)
+		rec.Response = operator.RestoreElements(answer)
 	}
 	if err := n.recorded(ctx, rec, err); err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/console"
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/rest"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/api/xks"
 	"github.com/lockstep-kms/lockstep/audit"
@@ -35,19 +36,18 @@ import (
 	"github.com/lockstep-kms/lockstep/auth/limit"
 	"github.com/lockstep-kms/lockstep/auth/oidc"
 	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/platform/socket"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/catalog"
-	"github.com/lockstep-kms/lockstep/kms/gate"
-	"github.com/lockstep-kms/lockstep/kms/service"
-	"github.com/lockstep-kms/lockstep/platform/socket"
 	"github.com/lockstep-kms/lockstep/seal"
-	"github.com/lockstep-kms/lockstep/secret"
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
-	"github.com/lockstep-kms/lockstep/server/replica"
-	"github.com/lockstep-kms/lockstep/server/snapshots"
-	"github.com/lockstep-kms/lockstep/status"
+	"github.com/lockstep-kms/lockstep/service"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/storage"
 	"github.com/lockstep-kms/lockstep/transport"
 )
@@ -60,9 +60,9 @@ type Seams struct {
 	APIListener  net.Listener
 	PeerListener net.Listener
 	Dial         func(ctx context.Context, addr string) (net.Conn, error) // to other nodes
-	Clock        replica.Clock
+	Clock        cluster.Clock
 	Log          storage.LogOptions    // the log store's fault seams
-	Timing       func(*replica.Timing) // faster clocks
+	Timing       func(*cluster.Timing) // faster clocks
 	UnsealExpiry time.Duration         // of an unseal attempt
 }
 
@@ -155,7 +155,7 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		Quota:     limit.NewQuota(limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}),
 		Partition: cfg.Partition, Regions: cfg.Regions, Node: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})
 	n.service = svc
-	n.Keeper = &snapshots.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: replicaOf{n.replica}.Propose, LogNow: n.replica.LogNow, ClusterID: n.dir.ClusterID, Reach: n.replica.Reach,
+	n.Keeper = &backup.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: replicaOf{n.replica}.Propose, LogNow: n.replica.LogNow, ClusterID: n.dir.ClusterID, Reach: n.replica.Reach,
 		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("service")}
 	n.Keeper.Clock = n.replica.Clock
 	s.keepPreviousStates()
@@ -207,7 +207,7 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
 
 	peer := n.files.peer.Load()
-	identity := replica.NewIdentity(replica.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: seams.Version, Level: seams.Level,
+	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: seams.Version, Level: seams.Level,
 		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
 	var err error
 	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: seams.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
@@ -216,7 +216,7 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
 	s.closeLater("transport", n.transport.Close)
-	timing := replica.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
+	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
 		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
 		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, Soak: cfg.LevelSoak}
 	if seams.Timing != nil {
@@ -224,7 +224,7 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 	}
 	logOptions := seams.Log
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
-	n.replica, err = replica.Open(replica.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
+	n.replica, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
 		Clock: seams.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
 	if err != nil {
 		return err
@@ -444,10 +444,10 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-func expectedPeers(cfg Config) []replica.Peer {
-	peers := make([]replica.Peer, 0, len(cfg.Peers))
+func expectedPeers(cfg Config) []cluster.Peer {
+	peers := make([]cluster.Peer, 0, len(cfg.Peers))
 	for _, p := range cfg.Peers {
-		peers = append(peers, replica.Peer{Name: p.Name, Addr: p.Addr})
+		peers = append(peers, cluster.Peer{Name: p.Name, Addr: p.Addr})
 	}
 	return peers
 }

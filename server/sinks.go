@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/sink"
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 func (s *Server) openAudit(cfg Config) (*audit.Log, error) {

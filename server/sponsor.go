@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/platform"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/peerunseal"
-	"github.com/lockstep-kms/lockstep/server/replica"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -36,7 +36,7 @@ func (n *node) applicant(key tpm.Key) provider.Provider {
 
 // amongPeers implements peerunseal.Node.
 type amongPeers struct {
-	*replica.Replica
+	*cluster.Replica
 	n *node
 }
 

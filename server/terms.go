@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/sys"
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/kms/cluster"
-	"github.com/lockstep-kms/lockstep/kms/gate"
-	"github.com/lockstep-kms/lockstep/kms/keys"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/collect"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/operator"
 )
 
 // maxTerms bounds the bytes of a ceremony's terms, which stay in memory and go into audit records.
@@ -60,7 +60,7 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	var pending *ceremony.PendingRekey
 	set, _, err := r.View.SealConfig()
 	if q.Ceremony == ceremony.KindRekeyFinish {
-		pending, set, err = cluster.PendingRekey(r.View)
+		pending, set, err = operator.PendingRekey(r.View)
 	}
 	if err != nil {
 		return nil, err
@@ -71,14 +71,14 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	}
 	switch q.Ceremony {
 	case ceremony.KindRekey:
-		p.Terms, err = cluster.RekeyTerms(r, &ceremony.RekeyRequest{
+		p.Terms, err = operator.RekeyTerms(r, &ceremony.RekeyRequest{
 			Shares: q.Shares, Threshold: q.Threshold, SharesOnly: q.SharesOnly, Recipients: q.Recipients})
 	case ceremony.KindRekeyFinish:
 		p.Terms, p.unproven = ceremony.FinishTerms(pending), pending.Missing
 	case ceremony.KindRootAccessKey:
 		p.Terms = ceremony.RootAccessKeyTerms(n.cfg.OperatorAccountID)
 	case ceremony.KindAutoUnsealAdd:
-		p.Terms, err = cluster.AutoUnsealTerms(r)
+		p.Terms, err = operator.AutoUnsealTerms(r)
 	case ceremony.KindResetKeyPolicy:
 		r.Scope = kms.Scope{Account: n.cfg.OperatorAccountID, Region: cmp.Or(q.Region, n.cfg.Regions[0])}
 		p.Terms, err = keys.ResetTerms(r, q.KeyID)
@@ -137,7 +137,7 @@ func (n *node) proposeBackup(who sys.Caller, q *ceremony.CollectRequest) (*propo
 
 // backupTerms are those of a restore or a merge. The manifest has the hash of the state, so its hash names the file.
 func backupTerms(q *ceremony.CollectRequest) (ceremony.Terms, error) {
-	m, err := backup.ManifestOf(q.Proof)
+	m, err := archive.ManifestOf(q.Proof)
 	if err != nil {
 		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The backup's manifest cannot be read.").WithCause(err)
 	}

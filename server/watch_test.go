@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/kms/catalog"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 // watched returns the watch of a node with files and without a state.

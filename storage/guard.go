@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 )
 
 // write is one write under way. Its fields are guarded by LogStore.mu.
@@ -32,7 +32,7 @@ func (l *LogStore) write(what string, f func() error) error {
 	l.inflight = append(l.inflight, w)
 	if l.resting {
 		l.resting = false
-		l.timer.Reset(beat.Until(defaultTick))
+		l.timer.Reset(tick.Until(defaultTick))
 	}
 	l.mu.Unlock()
 
@@ -224,7 +224,7 @@ func (l *LogStore) nextTick() <-chan time.Time {
 	if l.resting = len(l.inflight) == 0; l.resting {
 		period *= probeTicks
 	}
-	l.timer.Reset(beat.Until(period))
+	l.timer.Reset(tick.Until(period))
 	return l.timer.C
 }
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/freeport"
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 func TestCallConcurrently(t *testing.T) {

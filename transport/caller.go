@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 // Call asks node name to run method (1..64 bytes) and returns its answer, which is the caller's to

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // File names of a CA in its directory.

@@ -8,7 +8,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 // A call connection carries frames, in both directions, after the handshake:

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 var someTrace = trace.ID{Trace: [16]byte{1, 2, 3}, Parent: [8]byte{4, 5}, Flags: 1}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 )
 
 const (
@@ -144,8 +144,8 @@ func (l *link) read(use func(h header, body []byte, tooLong bool) error) {
 
 // write writes what is queued until the link fails, then returns with an empty queue.
 func (l *link) write(keepAlive time.Duration) {
-	tick := time.NewTimer(beat.Until(keepAlive))
-	defer tick.Stop()
+	ticker := time.NewTimer(tick.Until(keepAlive))
+	defer ticker.Stop()
 	var (
 		heard  uint64
 		silent int
@@ -156,8 +156,8 @@ func (l *link) write(keepAlive time.Duration) {
 		case <-l.down:
 			l.settle()
 			return
-		case <-tick.C:
-			tick.Reset(beat.Until(keepAlive))
+		case <-ticker.C:
+			ticker.Reset(tick.Until(keepAlive))
 			if now := l.heard.Load(); now != heard {
 				heard, silent = now, 0
 				continue

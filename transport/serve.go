@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 	"sync"
 
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 // servedFrames bounds the requests of one connection that are being run by their size: so many times

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/platform/socket"
+	"github.com/lockstep-kms/lockstep/internal/platform/socket"
 )
 
 // stream is a connection whose TLS, certificate name and hello have been checked on both sides.

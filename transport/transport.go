@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/room"
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
 )
 
 // Channel is a use of the port, the name of its ALPN protocol.
@@ -116,7 +116,7 @@ type Transport struct {
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	tasks      sync.WaitGroup
-	handshakes *room.Room // accepted connections that are not past the hello
+	handshakes *connlimit.Room // accepted connections that are not past the hello
 
 	callsSent, callsServed, dials, accepts, refused atomic.Uint64
 
@@ -147,7 +147,7 @@ func New(cfg Config) (*Transport, error) {
 		log:        cfg.Logger,
 		listener:   listener,
 		quiet:      newThrottle(),
-		handshakes: room.New(maxHandshakes),
+		handshakes: connlimit.New(maxHandshakes),
 		streams:    map[*stream]struct{}{},
 		handlers:   map[string]Handler{},
 		callers:    map[string]*caller{},
@@ -287,7 +287,7 @@ func (t *Transport) listen() {
 			}
 			continue
 		}
-		leave := t.handshakes.Enter(room.Source(raw.RemoteAddr().String()), 1, func() { _ = raw.Close() })
+		leave := t.handshakes.Enter(connlimit.Source(raw.RemoteAddr().String()), 1, func() { _ = raw.Close() })
 		if !t.spawn(func() { t.serve(raw, leave) }) {
 			_ = raw.Close()
 		}

@@ -1,9 +1,9 @@
 package aws
 
-import "github.com/lockstep-kms/lockstep/kms/check"
+import "github.com/lockstep-kms/lockstep/service/validate"
 
 // Deprecated: use package check.
 type (
-	Findings = check.Findings
-	Pattern  = check.Pattern
+	Findings = validate.Findings
+	Pattern  = validate.Pattern
 )

@@ -8,21 +8,21 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // membersOf reads the tags of an input shape.
-func membersOf(t reflect.Type) []check.Member {
-	return check.MembersOf(t, func(f *reflect.StructField) string {
+func membersOf(t reflect.Type) []validate.Member {
+	return validate.MembersOf(t, func(f *reflect.StructField) string {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		return name
 	}, nil)
 }
 
 // wrong returns what is wrong with a shape that was decoded from body; nil when nothing is.
-func wrong(v reflect.Value, members []check.Member, body []byte) error {
-	var found check.Findings
-	found.Members("", v, members, func(m *check.Member) bool { return names(body, m.Sent) })
+func wrong(v reflect.Value, members []validate.Member, body []byte) error {
+	var found validate.Findings
+	found.Members("", v, members, func(m *validate.Member) bool { return names(body, m.Sent) })
 	if err := found.Err(); err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func wrong(v reflect.Value, members []check.Member, body []byte) error {
 	return nil
 }
 
-var noAlias = check.Named("KeyID")
+var noAlias = validate.Named("KeyID")
 
 // names reports whether a JSON object has a member of a name that is not null. A name that is spelled with escapes counts as
 // absent: an empty text under it is then taken for one that was not sent.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 func TestConstraints(t *testing.T) {
@@ -29,7 +29,7 @@ func TestConstraints(t *testing.T) {
 		{"Encrypt", `{"KeyId":"` + aKey + `","Plaintext":"AA==","GrantTokens":[` + strings.Repeat(`"a",`, 10) + `"a"]}`,
 			one + "Value at 'grantTokens' failed to satisfy constraint: Member must have length less than or equal to 10"},
 		{"Encrypt", `{"KeyId":"` + aKey + `","Plaintext":"AA==","EncryptionAlgorithm":"ROT13"}`,
-			one + "Value 'ROT13' at 'encryptionAlgorithm' failed to satisfy constraint: Member must satisfy enum value set: [" + strings.Join(check.Words(reflect.TypeFor[kms.EncryptionAlgorithm]()), ", ") + "]"},
+			one + "Value 'ROT13' at 'encryptionAlgorithm' failed to satisfy constraint: Member must satisfy enum value set: [" + strings.Join(validate.Words(reflect.TypeFor[kms.EncryptionAlgorithm]()), ", ") + "]"},
 		{"ListKeys", `{"Limit":0}`, one + "Value '0' at 'limit' failed to satisfy constraint: Member must have value greater than or equal to 1"},
 		{"ListKeys", `{"Limit":1001}`, one + "Value '1001' at 'limit' failed to satisfy constraint: Member must have value less than or equal to 1000"},
 		{"ListKeys", `{"Limit":-1,"Marker":""}`, two + "Value '-1' at 'limit' failed to satisfy constraint: Member must have value greater than or equal to 1; " +
@@ -50,7 +50,7 @@ func TestConstraints(t *testing.T) {
 		{"PutKeyPolicy", `{"KeyId":"` + aKey + `","Policy":"\u0100"}`,
 			one + `Value '?' at 'policy' failed to satisfy constraint: Member must satisfy regular expression pattern: [\u0009\u000A\u000D\u0020-\u00FF]+`},
 		{"CreateGrant", `{"KeyId":"` + aKey + `","GranteePrincipal":"a","Operations":["Decrypt","Fly"]}`,
-			one + "Value '[Fly]' at 'operations' failed to satisfy constraint: Member must satisfy constraint: [Member must satisfy enum value set: [" + strings.Join(check.Words(reflect.TypeFor[kms.GrantOperation]()), ", ") + "]]"},
+			one + "Value '[Fly]' at 'operations' failed to satisfy constraint: Member must satisfy constraint: [Member must satisfy enum value set: [" + strings.Join(validate.Words(reflect.TypeFor[kms.GrantOperation]()), ", ") + "]]"},
 	} {
 		w := serve(&fake{}, tt.operation, tt.body)
 		r := refused(t, w)
@@ -181,7 +181,7 @@ func TestKeyIdentifiers(t *testing.T) {
 	for _, a := range actions() {
 		for _, m := range a.members {
 			member := m.Sent
-			if member == "TargetKeyId" || m.Shape != check.Named("Key") && m.Shape != noAlias {
+			if member == "TargetKeyId" || m.Shape != validate.Named("Key") && m.Shape != noAlias {
 				continue
 			}
 			for _, id := range []string{"alias/a", "arn:aws:kms:us-east-1:000000000000:alias/a"} {

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 const (
@@ -36,7 +36,7 @@ type action struct {
 	operation *kms.Operation
 	input     reflect.Type // shape of the request
 	output    reflect.Type // shape of the answer
-	members   []check.Member
+	members   []validate.Member
 	convert   func(in any) (any, error)     // to the request of the service
 	render    func(request, answer any) any // to the output shape
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // fake is a service that answers what it is told.
@@ -147,7 +147,7 @@ func sample(t reflect.Type) any {
 	case reflect.Int, reflect.Int32, reflect.Int64:
 		return 1
 	}
-	if words := check.Words(t); words != nil {
+	if words := validate.Words(t); words != nil {
 		return words[0]
 	}
 	return "text"

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/paging"
+	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
 // Shapes of grants. Service principals and SourceArn are for AWS's own services, of which there are none here.

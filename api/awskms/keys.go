@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/paging"
+	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
 const defaultWindow = 30 // days

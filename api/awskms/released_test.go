@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/released"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // TestReleased holds the operations of this door, their members and errors against what release 1 had.
@@ -29,7 +29,7 @@ func TestReleased(t *testing.T) {
 }
 
 // taken describes the members that an operation or structure takes.
-func taken(of string, shape reflect.Type, members []check.Member) (all []string) {
+func taken(of string, shape reflect.Type, members []validate.Member) (all []string) {
 	var names, required []string
 	for i := range members {
 		m := &members[i]
@@ -49,9 +49,9 @@ func taken(of string, shape reflect.Type, members []check.Member) (all []string)
 	return append(all, released.Has(of, names), released.Needs(of, required))
 }
 
-func limits(of string, c *check.Shape) []string {
+func limits(of string, c *validate.Shape) []string {
 	if c == nil {
-		c = &check.Shape{}
+		c = &validate.Shape{}
 	}
 	if c.Words != nil {
 		return []string{released.Has(of, c.Words)}

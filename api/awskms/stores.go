@@ -2,7 +2,7 @@ package awskms
 
 import (
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/paging"
+	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
 // Shapes of key stores outside the cluster. None is served: of the answers only the empty listing is ever given.

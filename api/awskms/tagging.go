@@ -3,7 +3,7 @@ package awskms
 import (
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/paging"
+	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
 // tagging is the one operation of the AWS Resource Groups Tagging API that infrastructure tools ask for,

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // Bounds of a form. Nothing that is served needs more: 50 tags have 100 pairs.
@@ -60,15 +60,15 @@ func malformed(format string, args ...any) error {
 }
 
 // membersOf reads the tags of a shape. A parameter is called as its field, or as the tag "aws" says.
-func membersOf(t reflect.Type) []check.Member {
-	return check.MembersOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
+func membersOf(t reflect.Type) []validate.Member {
+	return validate.MembersOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
 }
 
 // decode fills the shape that into points to from a form, and refuses in AWS's words what its members may not hold. Lists are
 // NAME.member.N as AWS encodes them, N from 1 on without gaps. A parameter that no member has is refused: AWS ignores it, but to
 // drop a limit that the caller believes in would be to lie.
-func decode(f form, into any, members []check.Member) error {
-	d := decoder{form: f, wrong: check.Findings{Bare: true}}
+func decode(f form, into any, members []validate.Member) error {
+	d := decoder{form: f, wrong: validate.Findings{Bare: true}}
 	d.members("", "", reflect.ValueOf(into).Elem(), members)
 	if d.err != nil {
 		return d.err
@@ -89,7 +89,7 @@ type decoder struct {
 	form  form
 	known map[string]bool
 	used  int // len(known)
-	wrong check.Findings
+	wrong validate.Findings
 	err   error // the first value that is of no form at all
 }
 
@@ -108,7 +108,7 @@ func (d *decoder) take(name string) (string, bool) {
 
 // members decodes the members of a structure and reports whether any was given. Parameters begin with prefix, and their names in
 // refusals with at.
-func (d *decoder) members(prefix, at string, v reflect.Value, members []check.Member) (given bool) {
+func (d *decoder) members(prefix, at string, v reflect.Value, members []validate.Member) (given bool) {
 	for i := range members {
 		m := &members[i]
 		field, one := v.FieldByIndex(m.Index), false
@@ -126,7 +126,7 @@ func (d *decoder) members(prefix, at string, v reflect.Value, members []check.Me
 }
 
 // list decodes a list and reports whether it was given. An empty one is sent as the bare name.
-func (d *decoder) list(name, at string, v reflect.Value, m *check.Member) (given bool) {
+func (d *decoder) list(name, at string, v reflect.Value, m *validate.Member) (given bool) {
 	if value, ok := d.take(name); ok {
 		given = true
 		if value != "" && d.err == nil {
@@ -161,7 +161,7 @@ func (d *decoder) list(name, at string, v reflect.Value, m *check.Member) (given
 }
 
 // scalar decodes a text, number or truth value and reports whether it was given.
-func (d *decoder) scalar(name, at string, v reflect.Value, s *check.Shape) bool {
+func (d *decoder) scalar(name, at string, v reflect.Value, s *validate.Shape) bool {
 	text, ok := d.take(name)
 	if !ok {
 		return false

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/kms/check"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // fill gives every parameter of a shape the same text or number, and every list as many members.
-func fill(f form, prefix string, t reflect.Type, members []check.Member, text string, number, many int) {
+func fill(f form, prefix string, t reflect.Type, members []validate.Member, text string, number, many int) {
 	for _, m := range members {
 		of := t.FieldByIndex(m.Index).Type
 		if of.Kind() == reflect.Pointer {

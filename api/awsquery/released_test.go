@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/integration/released"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // TestReleased holds the operations of STS and IAM, their parameters, results and errors against what release 1 had.
@@ -54,7 +54,7 @@ func taken(of string, t reflect.Type) (all []string) {
 	return append(all, released.Has(of, names), released.Needs(of, required))
 }
 
-func limits(of string, s *check.Shape) string {
+func limits(of string, s *validate.Shape) string {
 	switch {
 	case s == nil:
 		return released.Range(of, 0, 0)

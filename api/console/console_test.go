@@ -23,7 +23,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/sys"
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // node is the system side of a node. The browser tests in integration/clients have real ones.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/status"
 )
 
 //go:embed pages static

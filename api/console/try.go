@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // trial is what can be tried with a key: an operation and its counterpart.

@@ -17,9 +17,9 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/lean"
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/room"
-	"github.com/lockstep-kms/lockstep/trace"
 )
 
 // Limits of a whole server. A handler that legitimately takes longer (a write that waits for every
@@ -64,8 +64,8 @@ type Door struct {
 	log         *slog.Logger
 	bodyLimit   int64
 	bodyTimeout time.Duration
-	large       *Gate      // of requests with a large body
-	unsent      *room.Room // large answers that are being written
+	large       *Gate           // of requests with a large body
+	unsent      *connlimit.Room // large answers that are being written
 	buffers     buffers
 	json        []string // header value, shared and never changed
 	noStore     []string // header value, shared and never changed
@@ -94,7 +94,7 @@ func New(c Config) *Door {
 	if c.LargeBodies <= 0 {
 		c.LargeBodies = 32
 	}
-	d.large, d.unsent = NewGate(c.LargeBodies), room.New(unsentLimit)
+	d.large, d.unsent = NewGate(c.LargeBodies), connlimit.New(unsentLimit)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 4096
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lockstep-kms/lockstep/internal/connlimit"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/room"
 )
 
 // Gate lets a number of requests through at a time. A request belongs inside once its body is read and
@@ -43,7 +43,7 @@ func (d *Door) Enter(g *Gate, q *http.Request) Place {
 	if g.Enter() {
 		return g
 	}
-	p := reserved{g, room.Source(d.Source(q))}
+	p := reserved{g, connlimit.Source(d.Source(q))}
 	if g.reserve.add(p.from) {
 		return p
 	}
@@ -118,4 +118,4 @@ func (c *connections) remove(from netip.Prefix) {
 	}
 }
 
-func source(conn net.Conn) netip.Prefix { return room.Source(conn.RemoteAddr().String()) }
+func source(conn net.Conn) netip.Prefix { return connlimit.Source(conn.RemoteAddr().String()) }

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // object is one JSON object of the document; encoding/json writes its names sorted.
@@ -109,14 +109,14 @@ func tells(schema object, example any, said ...string) object {
 
 // limits says how long or large a member may be.
 func limits(f *reflect.StructField) string {
-	least, most := check.LimitsOf(f.Tag)
+	least, most := validate.LimitsOf(f.Tag)
 	t := f.Type
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	unit := " entries"
 	switch {
-	case most == 0, check.Words(t) != nil:
+	case most == 0, validate.Words(t) != nil:
 		return ""
 	case t.Kind() == reflect.Int:
 		unit = ""
@@ -357,7 +357,7 @@ func (g *generator) fields(t reflect.Type, properties object, required *[]string
 
 // member returns the schema of a member of a message, whose tag may allow less than its type.
 func (g *generator) member(f *reflect.StructField) object {
-	if shape, words := check.WordsOf(f.Tag); words != nil && f.Type.Kind() == reflect.String {
+	if shape, words := validate.WordsOf(f.Tag); words != nil && f.Type.Kind() == reflect.String {
 		return g.words(shape, words)
 	}
 	return g.schema(f.Type)
@@ -386,7 +386,7 @@ func fits(t reflect.Type, example any) bool {
 	case t.Kind() == reflect.Slice, t.Kind() == reflect.Map:
 		return t.Elem().Kind() == e.Elem().Kind()
 	}
-	words := check.Words(t)
+	words := validate.Words(t)
 	return words == nil || slices.Contains(words, fmt.Sprint(example))
 }
 
@@ -400,7 +400,7 @@ func hasBody(t reflect.Type) bool {
 }
 
 func (g *generator) schema(t reflect.Type) object {
-	if words := check.Words(t); words != nil {
+	if words := validate.Words(t); words != nil {
 		return g.words(t.Name(), words)
 	}
 	switch {

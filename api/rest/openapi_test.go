@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/rest/resttest"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // document is as much of an OpenAPI document as the tests look at.
@@ -212,7 +212,7 @@ func TestOpenAPIListsEveryEnumeration(t *testing.T) {
 				walk(typ.Field(i).Type)
 			}
 		case reflect.String:
-			if check.Words(typ) == nil && !plain[typ] {
+			if validate.Words(typ) == nil && !plain[typ] {
 				t.Errorf("the values of %s are not listed", typ)
 			}
 		}

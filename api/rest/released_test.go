@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/door"
-	"github.com/lockstep-kms/lockstep/integration/released"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 

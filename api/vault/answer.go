@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // object is a JSON object. A nil map or slice is written as null.

@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/crypto"
+	"github.com/lockstep-kms/lockstep/service/crypto"
 )
 
 // maxBatch is how many items batch_input may have.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/gate"
-	"github.com/lockstep-kms/lockstep/kms/keys"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
 )
 
 // keyType is a key spec by Vault's name.

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // caller sends requests to a door in front of a real service.

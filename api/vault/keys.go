@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/check"
-	"github.com/lockstep-kms/lockstep/kms/gate"
-	"github.com/lockstep-kms/lockstep/kms/keys"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
 // newKey asks for a key and its alias in one change. A key has one usage, so an RSA key that is made here signs.
@@ -46,7 +46,7 @@ func (f *fields) settings() (s settings) {
 		s.deletionAllowed = new(f.flag("deletion_allowed"))
 	}
 	if f.text("auto_rotate_period") != "" {
-		period, days := f.duration("auto_rotate_period"), check.Named("Rotation")
+		period, days := f.duration("auto_rotate_period"), validate.Named("Rotation")
 		s.rotationDays = new(int(period / day))
 		if period != 0 && (period%day != 0 || *s.rotationDays < days.Least || *s.rotationDays > days.Most) {
 			f.refuse("auto_rotate_period must be 0, or whole days from %dd to %dd", days.Least, days.Most)

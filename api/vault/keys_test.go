@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestLifeOfAKey(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestKV(t *testing.T) {

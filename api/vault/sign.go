@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/crypto"
+	"github.com/lockstep-kms/lockstep/service/crypto"
 )
 
 var hashes = map[string]stdcrypto.Hash{

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/identities"
+	"github.com/lockstep-kms/lockstep/service/iam"
 )
 
 var tokenRoutes = []route{
@@ -26,8 +26,8 @@ var tokenRoutes = []route{
 const defaultLease = time.Hour
 
 // identify authenticates the token. That needs no right.
-func (r *request) identify() (*identities.Token, error) {
-	return call[identities.Token](r, kms.OpGetCallerIdentity, &identities.TokenRequest{}, leased)
+func (r *request) identify() (*iam.Token, error) {
+	return call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{}, leased)
 }
 
 // granted is the answer to a login or renewal. Sessions are called renewable, too: clients log in again when a renewal is denied,
@@ -43,7 +43,7 @@ func granted(token kms.SensitiveString, accessor string, lease time.Duration, me
 // seconds is never 0, which would mean "for ever".
 func seconds(d time.Duration) int { return max(1, int(d/time.Second)) }
 
-func metadataOf(t *identities.Token) object { return object{"role_name": t.Name, "arn": t.ARN} }
+func metadataOf(t *iam.Token) object { return object{"role_name": t.Name, "arn": t.ARN} }
 
 func loginAppRole(r *request) (*answer, error) {
 	r.token = kms.SensitiveString(strings.TrimSpace(r.text("role_id")) + "." + strings.TrimSpace(r.text("secret_id")))
@@ -93,7 +93,7 @@ func lookupSelf(r *request) (*answer, error) {
 // renewSelf confirms that a fixed token still works. It prolongs nothing.
 func renewSelf(r *request) (*answer, error) {
 	lease := cmp.Or(r.duration("increment"), defaultLease)
-	t, err := call[identities.Token](r, kms.OpGetCallerIdentity, &identities.TokenRequest{Renew: true}, leased)
+	t, err := call[iam.Token](r, kms.OpGetCallerIdentity, &iam.TokenRequest{Renew: true}, leased)
 	if err != nil {
 		return nil, err
 	}

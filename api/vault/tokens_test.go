@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 func TestTokensEndWithTheirAccessKey(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 const hello = `"plaintext":"aGVsbG8="`

@@ -5,7 +5,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/crypto"
+	"github.com/lockstep-kms/lockstep/service/crypto"
 )
 
 // The requests as the specification has them. AWS KMS may add members, which are skipped.

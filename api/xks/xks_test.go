@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-kms/lockstep/api/aws"
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/crypto"
-	"github.com/lockstep-kms/lockstep/kms/gate"
+	"github.com/lockstep-kms/lockstep/service/crypto"
+	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
 // fake is a service that keeps the call and answers as told.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
 // A file that logrotate(8), or anybody, compressed can be read from its beginning only, and a search wants lines from all over it. So
@@ -29,7 +29,7 @@ func (f *logFile) copyPath() string { return strings.TrimSuffix(f.index, suffix)
 
 // useCopy makes the copy what is read, and reports whether there is one.
 func (f *logFile) useCopy() bool {
-	file, err := pack.Open(f.copyPath())
+	file, err := seekgzip.Open(f.copyPath())
 	if err != nil {
 		return false
 	}
@@ -68,7 +68,7 @@ func (x *Index) makeCopies(ctx context.Context) (made bool) {
 }
 
 func (w wanted) make(ctx context.Context) error {
-	from, err := pack.Open(w.from)
+	from, err := seekgzip.Open(w.from)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (w wanted) make(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(pack.Write(to, io.NewSectionReader(from, 0, size), size, ctx.Err), to.Close())
+	err = errors.Join(seekgzip.Write(to, io.NewSectionReader(from, 0, size), size, ctx.Err), to.Close())
 	if err == nil {
 		err = os.Rename(to.Name(), w.to)
 	}

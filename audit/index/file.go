@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 // maxLine is the longest line, in bytes, that is looked at; records of ours are far shorter.
@@ -68,7 +68,7 @@ func (f *logFile) id() uint64 {
 
 // openLog finds out which file of a trail stands at path; nil while it has no record. Its index is not loaded yet.
 func openLog(path, dir string, info fs.FileInfo) (*logFile, error) {
-	file, err := pack.Open(path)
+	file, err := seekgzip.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (f *logFile) forget() {
 
 // load takes what the index file has, as far as it is whole. An error means that there is nothing to be taken.
 func (f *logFile) load() error {
-	log, err := pack.Open(f.path)
+	log, err := seekgzip.Open(f.path)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (f *logFile) follow(ctx context.Context) error {
 	if f.whole {
 		return nil
 	}
-	file, err := pack.Open(f.path)
+	file, err := seekgzip.Open(f.path)
 	if err != nil {
 		return err
 	}

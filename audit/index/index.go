@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 )
 
 const (
@@ -112,7 +112,7 @@ func (x *Index) run(ctx context.Context, every time.Duration) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-beat.Next(period):
+		case <-tick.Next(period):
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
 // trail is a directory with the files of a sink, and what they hold.
@@ -128,7 +128,7 @@ func (m *trail) compress(f *trailFile, ours bool) (done func()) {
 	}
 	var b bytes.Buffer
 	if ours {
-		err = pack.Write(&b, bytes.NewReader(text), int64(len(text)), func() error { return nil })
+		err = seekgzip.Write(&b, bytes.NewReader(text), int64(len(text)), func() error { return nil })
 	} else {
 		w := gzip.NewWriter(&b)
 		_, _ = w.Write(text) // into memory

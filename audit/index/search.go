@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/audit/pack"
+	"github.com/lockstep-kms/lockstep/audit/seekgzip"
 )
 
 // noTime stands before every time.
@@ -214,10 +214,10 @@ type search struct {
 	page       Page
 	bytes      int
 
-	log   *logFile   // that is looked at
-	floor int64      // the time of the places before it
-	file  *pack.File // log; nil until a line is read
-	index *os.File   // its index; nil until it is needed
+	log   *logFile       // that is looked at
+	floor int64          // the time of the places before it
+	file  *seekgzip.File // log; nil until a line is read
+	index *os.File       // its index; nil until it is needed
 	w     window
 	found bitmap
 	any   bitmap
@@ -521,7 +521,7 @@ func (s *search) read(c *chunk, row int, offset int64) ([]byte, error) {
 	}
 	if s.file == nil {
 		copied := s.log.source != s.log.inode
-		if s.file, err = pack.Open(s.log.path); errors.Is(err, fs.ErrNotExist) {
+		if s.file, err = seekgzip.Open(s.log.path); errors.Is(err, fs.ErrNotExist) {
 			if copied { // somebody deleted what stands beside the index
 				return nil, errDamaged
 			}

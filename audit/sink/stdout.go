@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/audit"
 )

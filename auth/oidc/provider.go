@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // Bounds of a provider. Those of the issuer and the audiences are AWS IAM's.

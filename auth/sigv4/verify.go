@@ -5,7 +5,7 @@ import (
 	"crypto/subtle"
 	"encoding/hex"
 
-	"github.com/lockstep-kms/lockstep/mac"
+	"github.com/lockstep-kms/lockstep/internal/mac"
 )
 
 // Verify reports whether the signature is that of r, the request it was parsed from, under secret.

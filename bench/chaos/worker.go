@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/integration/chaos/simulated"
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 const (

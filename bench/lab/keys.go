@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// CreationBytes is what a new key takes in a log entry that it shares, by TestBytesInTheLog of kms/service.
+// CreationBytes is what a new key takes in a log entry that it shares, by TestBytesInTheLog of service.
 const CreationBytes = 556
 
 // keysAnAccount stays under the limit of keys in one account.

@@ -2,7 +2,7 @@
 // machine: the floor under bench/create.
 //
 // Three nodes run in this one process, over plain TCP on loopback, with logs of their own in one
-// folder and the settings of server/replica. Clients, in a closed loop, each have a command of the
+// folder and the settings of server/cluster. Clients, in a closed loop, each have a command of the
 // size of a key creation replicated; commands that wait at the same time share a log entry, as
 // Lockstep packs them. What Lockstep adds and this does not have: HTTP, authentication and
 // authorization, sealing, forwarding from a follower, TLS between the nodes, checksums, an applied
@@ -29,7 +29,7 @@ import (
 	"github.com/lockstep-kms/lockstep/bench/lab"
 )
 
-// The settings of server/replica.
+// The settings of server/cluster.
 const (
 	electionTimeout  = 350 * time.Millisecond
 	leaderLease      = 300 * time.Millisecond

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 // collectHelp ends the help of every ceremony.
@@ -99,7 +99,7 @@ func (g *collecting) shares(ctx context.Context, c *client.Client, args []string
 
 // backupShares is shares for a ceremony that opens a backup with need of its key shares.
 func (g *collecting) backupShares(ctx context.Context, c *client.Client, args []string, q ceremony.CollectRequest,
-	f *backup.File, need int) (shares []kms.SensitiveString, err error) {
+	f *archive.File, need int) (shares []kms.SensitiveString, err error) {
 	if q.Proof = f.Proof; g.collect {
 		if q.SealConfig, err = f.SealRecord(); err != nil {
 			return nil, err

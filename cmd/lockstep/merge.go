@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
@@ -74,7 +74,7 @@ secret that was destroyed on purpose comes back only if you name it.`,
 
 // openToMerge opens a backup, or makes a temporary one of a stopped node's data directory.
 func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
-	*backup.File, *snapshotAnswer, func() error, error) {
+	*archive.File, *snapshotAnswer, func() error, error) {
 	if !directory {
 		return a.openSnapshot(ctx, at, true)
 	}
@@ -90,7 +90,7 @@ func (a commands) openToMerge(ctx context.Context, at string, directory bool) (
 }
 
 // readWritten keeps the backup that write produces, as readPipe keeps that of a pipe.
-func readWritten(name string, write func(io.Writer) error) (place.Content, error) {
+func readWritten(name string, write func(io.Writer) error) (store.Content, error) {
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(write(w)) }()
@@ -99,12 +99,12 @@ func readWritten(name string, write func(io.Writer) error) (place.Content, error
 
 // isPreviousState reports whether a path has the name of a state that a restore saved on a node.
 func isPreviousState(at string) bool {
-	_, named := backup.ParsePreviousName(filepath.Base(at))
+	_, named := archive.ParsePreviousName(filepath.Base(at))
 	return named
 }
 
 // fetchPrevious gets such a state from its node, so that the path that a restore printed works on any machine.
-func (a commands) fetchPrevious(ctx context.Context, at string) (place.Content, error) {
+func (a commands) fetchPrevious(ctx context.Context, at string) (store.Content, error) {
 	c, err := a.Connect()
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (a commands) fetchPrevious(ctx context.Context, at string) (place.Content, 
 }
 
 // merge stages a backup and has the cluster merge it, once a person has agreed.
-func (a commands) merge(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.MergeSnapshotRequest) (
+func (a commands) merge(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.MergeSnapshotRequest) (
 	answer *ceremony.MergeSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.stage(ctx, c, f, ""); err != nil {
 		return nil, err

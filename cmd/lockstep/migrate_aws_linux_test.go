@@ -3,14 +3,14 @@ package main
 import (
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
 // awsAndHere returns shells in one directory for two clusters. The first stands in for AWS, whose protocol it speaks.
 func awsAndHere(t *testing.T) (aws, here *shell) {
-	start := func(account string) (*cluster.Cluster, *shell) {
-		c := cluster.Start(t, cluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) {
+	start := func(account string) (*testcluster.Cluster, *shell) {
+		c := testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) {
 			c.OperatorAccountID, c.Regions = account, []string{"us-east-1", "eu-west-1"}
 		}})
 		return c, newShell(t, c.Nodes[0].APIAddr, c.AccessKeyID, c.SecretAccessKey, "jq")

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
 var errNoScheduled = errors.New("has no backup that a node made by schedule")
@@ -18,11 +18,11 @@ var errNoScheduled = errors.New("has no backup that a node made by schedule")
 const compared = 16
 
 // history is the scheduled backups of one cluster in one epoch, the latest date first.
-type history []backup.Name
+type history []archive.Name
 
 // last returns the latest backup that is not dated in the future, if there is one, and else the earliest.
-func (h history) last(now time.Time) backup.Name {
-	if i := slices.IndexFunc(h, func(n backup.Name) bool { return !n.Future(now) }); i >= 0 {
+func (h history) last(now time.Time) archive.Name {
+	if i := slices.IndexFunc(h, func(n archive.Name) bool { return !n.Future(now) }); i >= 0 {
 		return h[i]
 	}
 	return h[len(h)-1]
@@ -41,7 +41,7 @@ func (h history) follows(other history, now time.Time) bool {
 
 // newest returns the backup with the latest state. Dates come from clocks, which may have been wrong, so the index in
 // the manifest decides. A last backup that cannot be read is returned all the same, so that its damage is reported.
-func (h history) newest(ctx context.Context, p place.Place, now time.Time) backup.Name {
+func (h history) newest(ctx context.Context, p store.Place, now time.Time) archive.Name {
 	newest := h.last(now)
 	best, err := manifestIn(ctx, p, newest)
 	if err != nil {
@@ -57,14 +57,14 @@ func (h history) newest(ctx context.Context, p place.Place, now time.Time) backu
 }
 
 // historiesIn returns the histories that have scheduled backups among files, the highest epoch of a cluster first.
-func historiesIn(files []place.File) (all []history) {
-	var names []backup.Name
+func historiesIn(files []store.File) (all []history) {
+	var names []archive.Name
 	for _, f := range files {
-		if n, ok := backup.ParseName(f.Name); ok {
+		if n, ok := archive.ParseName(f.Name); ok {
 			names = append(names, n)
 		}
 	}
-	slices.SortFunc(names, func(a, b backup.Name) int { return b.Compare(a) })
+	slices.SortFunc(names, func(a, b archive.Name) int { return b.Compare(a) })
 	for _, n := range names {
 		if len(all) == 0 || !all[len(all)-1][0].Same(n) {
 			all = append(all, nil)
@@ -76,7 +76,7 @@ func historiesIn(files []place.File) (all []history) {
 
 // newestIn returns the newest scheduled backup in a place, and notes on what it passed over. Where clusters or
 // histories compete it chooses none.
-func newestIn(ctx context.Context, p place.Place, at string, now time.Time) (n backup.Name, notes []string, err error) {
+func newestIn(ctx context.Context, p store.Place, at string, now time.Time) (n archive.Name, notes []string, err error) {
 	files, err := p.List(ctx)
 	if err != nil {
 		return n, nil, err
@@ -93,7 +93,7 @@ func newestIn(ctx context.Context, p place.Place, at string, now time.Time) (n b
 		}
 		if !latest.follows(h, now) {
 			n = h.newest(ctx, p, now)
-			rivals = append(rivals, place.Join(at, n.String()))
+			rivals = append(rivals, store.Join(at, n.String()))
 		}
 	}
 	if len(rivals) > 1 {
@@ -114,13 +114,13 @@ func newestIn(ctx context.Context, p place.Place, at string, now time.Time) (n b
 	return n, notes, nil
 }
 
-func manifestIn(ctx context.Context, p place.Place, n backup.Name) (*backup.Manifest, error) {
+func manifestIn(ctx context.Context, p store.Place, n archive.Name) (*archive.Manifest, error) {
 	c, err := p.Open(ctx, n.String())
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	f, err := backup.Open(c, c.Size())
+	f, err := archive.Open(c, c.Size())
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
 // maxPiped bounds a backup in a pipe, so that an endless stream does not fill the disk or the memory.
@@ -91,13 +91,13 @@ func namesStream(path string, stream any) bool {
 }
 
 // readPipe reads a backup from a stream to its end. It stops early at what does not begin as a backup.
-func readPipe(r io.Reader, name string) (place.Content, error) {
+func readPipe(r io.Reader, name string) (store.Content, error) {
 	if isTerminal(r) {
 		return nil, cli.Misuse("%s is a terminal: name a backup, or pipe one in", name)
 	}
 	s := newSpool()
 	_, err := io.CopyN(s, r, 4096)
-	if err == nil && backup.Begins(s) {
+	if err == nil && archive.Begins(s) {
 		_, err = io.Copy(s, r)
 	}
 	if err != nil && err != io.EOF {
@@ -107,7 +107,7 @@ func readPipe(r io.Reader, name string) (place.Content, error) {
 }
 
 // readStandardInput reads a backup from standard input. Shares and answers then come from the controlling terminal.
-func (a commands) readStandardInput() (place.Content, error) {
+func (a commands) readStandardInput() (store.Content, error) {
 	in := a.In
 	c, err := readPipe(in, "standard input")
 	if err != nil {

@@ -11,15 +11,15 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
 
 // openSnapshot opens the backup in a file, a pipe or a bucket, or the newest scheduled one in a directory or under a
 // bucket's prefix. Call it before reading shares or answers, because the backup may take up standard input.
 func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
-	f *backup.File, s *snapshotAnswer, closeFile func() error, err error,
+	f *archive.File, s *snapshotAnswer, closeFile func() error, err error,
 ) {
 	c, file, err := a.findSnapshot(ctx, at)
 	if err != nil {
@@ -32,8 +32,8 @@ func (a commands) openSnapshot(ctx context.Context, at string, verify bool) (
 }
 
 // findSnapshot returns the bytes of the backup that at stands for, and its full name.
-func (a commands) findSnapshot(ctx context.Context, at string) (c place.Content, file string, err error) {
-	bucket, err := place.IsBucket(at)
+func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content, file string, err error) {
+	bucket, err := store.IsBucket(at)
 	if err != nil {
 		return nil, "", cli.WrongUse(err)
 	}
@@ -62,9 +62,9 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c place.Content,
 }
 
 // findInBucket takes a URL as a prefix unless it ends like a backup's name, or nothing is found under that prefix.
-func (a commands) findInBucket(ctx context.Context, at string) (c place.Content, file string, err error) {
-	_, name := place.Split(at)
-	if strings.HasSuffix(name, backup.Suffix) {
+func (a commands) findInBucket(ctx context.Context, at string) (c store.Content, file string, err error) {
+	_, name := store.Split(at)
+	if strings.HasSuffix(name, archive.Suffix) {
 		c, err = a.openFile(ctx, at)
 		return c, at, err
 	}
@@ -77,17 +77,17 @@ func (a commands) findInBucket(ctx context.Context, at string) (c place.Content,
 	return c, file, err
 }
 
-func (a commands) openFile(ctx context.Context, file string) (place.Content, error) {
-	at, name := place.Split(file)
-	p, err := place.At(at, a.Env)
+func (a commands) openFile(ctx context.Context, file string) (store.Content, error) {
+	at, name := store.Split(file)
+	p, err := store.At(at, a.Env)
 	if err != nil {
 		return nil, err
 	}
 	return p.Open(ctx, name)
 }
 
-func (a commands) openNewest(ctx context.Context, at string) (c place.Content, file string, err error) {
-	p, err := place.At(at, a.Env)
+func (a commands) openNewest(ctx context.Context, at string) (c store.Content, file string, err error) {
+	p, err := store.At(at, a.Env)
 	if err != nil {
 		return nil, "", err
 	}
@@ -99,7 +99,7 @@ func (a commands) openNewest(ctx context.Context, at string) (c place.Content, f
 		fmt.Fprintln(a.Err, strings.Join(notes, "\n"))
 	}
 	c, err = p.Open(ctx, name.String())
-	return c, place.Join(at, name.String()), err
+	return c, store.Join(at, name.String()), err
 }
 
 // save writes a verified backup of the cluster to a file, a pipe or a bucket. It replaces nothing.
@@ -130,24 +130,24 @@ func (a commands) save(ctx context.Context, c *client.Client, to string) (s *sna
 }
 
 // placeFor returns where a new backup goes, and its name there.
-func (a commands) placeFor(ctx context.Context, file string) (p place.Place, name string, err error) {
-	bucket, err := place.IsBucket(file)
+func (a commands) placeFor(ctx context.Context, file string) (p store.Place, name string, err error) {
+	bucket, err := store.IsBucket(file)
 	if err != nil {
 		return nil, "", cli.WrongUse(err)
 	}
-	at, name := place.Split(file)
+	at, name := store.Split(file)
 	info, err := os.Stat(file)
 	folder := name == "" || strings.HasSuffix(file, "/") || err == nil && info.IsDir()
-	if bucket && !folder && !strings.HasSuffix(name, backup.Suffix) {
+	if bucket && !folder && !strings.HasSuffix(name, archive.Suffix) {
 		// An object named like a prefix that has backups could not be read again: its URL means the newest of those.
-		if p, err := place.At(file, a.Env); err == nil {
+		if p, err := store.At(file, a.Env); err == nil {
 			files, _ := p.List(ctx) // Put reports a store that refuses.
 			folder = len(files) > 0
 		}
 	}
 	if folder {
-		return nil, "", fmt.Errorf("%s names no file: give one, such as %s", file, place.Join(file, "manual.backup"))
+		return nil, "", fmt.Errorf("%s names no file: give one, such as %s", file, store.Join(file, "manual.backup"))
 	}
-	p, err = place.At(at, a.Env)
+	p, err = store.At(at, a.Env)
 	return p, name, err
 }

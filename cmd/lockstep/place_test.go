@@ -13,12 +13,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
-	"github.com/lockstep-kms/lockstep/backup/place/s3test"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
 )
 
 func testBackupBytes(t *testing.T) string {
@@ -136,7 +136,7 @@ func writeAtIndex(t *testing.T, w io.Writer, config []byte, index uint64) error 
 	state := fsm.New(fsm.Options{})
 	state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
 	unsigned := func(seal.Config, []byte) (mac [32]byte, err error) { return mac, nil }
-	_, err = backup.Write(w, state.View(), time.Now(), "a", "1", unsigned)
+	_, err = archive.Write(w, state.View(), time.Now(), "a", "1", unsigned)
 	return err
 }
 
@@ -177,10 +177,10 @@ func TestNewestOfAPlace(t *testing.T) {
 		"dated in the future before a restore": {files: []file{
 			{"a", 1, 400, 5, false}, {"a", 1, -9, 5, false}, {"a", restored(-8), -7, 2, true}}},
 	} {
-		dir := place.Directory{Path: t.TempDir()}
+		dir := store.Directory{Path: t.TempDir()}
 		named := map[string]bool{}
 		for _, f := range tt.files {
-			n := backup.Name{Cluster: strings.Repeat(f.cluster, 32), Epoch: f.epoch, Node: "a"}
+			n := archive.Name{Cluster: strings.Repeat(f.cluster, 32), Epoch: f.epoch, Node: "a"}
 			n.Made = now.AddDate(0, 0, f.days)
 			named[n.String()] = f.named
 			var b bytes.Buffer

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/seal/recipient"
-	"github.com/lockstep-kms/lockstep/text"
 )
 
 const recipientHelp = "age or SSH public keys of one holder, or a file of them; once for each holder"

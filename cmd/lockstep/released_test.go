@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/integration/released"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
 // TestReleased holds commands, arguments, flags and their words, exit statuses, and the variables that clients read against what

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 func (a commands) snapshotRestore() *cobra.Command {
@@ -128,7 +128,7 @@ func revivals(answer *ceremony.RestoreSnapshotAnswer) (all []ceremony.Difference
 }
 
 // restore stages a backup and has the cluster put it into place, once a person has agreed.
-func (a commands) restore(ctx context.Context, c *client.Client, f *backup.File, r *ceremony.RestoreSnapshotRequest) (
+func (a commands) restore(ctx context.Context, c *client.Client, f *archive.File, r *ceremony.RestoreSnapshotRequest) (
 	answer *ceremony.RestoreSnapshotAnswer, err error) {
 	if r.Stage, r.Parts, err = a.stage(ctx, c, f, r.InitToken); err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func notAgreed(answer *ceremony.RestoreSnapshotAnswer) error {
 }
 
 // stage brings the state of a backup to the cluster, a few parts at a time, and returns its name there.
-func (a commands) stage(ctx context.Context, c *client.Client, f *backup.File, initToken kms.SensitiveString) (
+func (a commands) stage(ctx context.Context, c *client.Client, f *archive.File, initToken kms.SensitiveString) (
 	name string, parts int, err error) {
 	var stage [16]byte
 	if _, err := rand.Read(stage[:]); err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/secretcmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/statuscmd"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/volumecmd"
+	"github.com/lockstep-kms/lockstep/internal/nonblock"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/stream"
 )
 
 // ranError is an error of a command that began to run. What fails before is wrong use.
@@ -39,7 +39,7 @@ func run(ctx context.Context, args []string, s cli.Streams) int {
 	if kms.CodeOf(err) == kms.CodeUnauthenticated && s.Env("LOCKSTEP_ACCESS_KEY_ID")+s.Env("LOCKSTEP_SESSION_TOKEN")+s.Env("LOCKSTEP_CLIENT_CERT") == "" && !cmd.Flags().Changed("client-cert") && !cmd.Flags().Changed("credentials") {
 		err = ranError{errors.New("no access key is set: set LOCKSTEP_ACCESS_KEY_ID and LOCKSTEP_SECRET_ACCESS_KEY")}
 	}
-	last := stream.Brief(s.Err) // a node that nobody reads must end, too
+	last := nonblock.Brief(s.Err) // a node that nobody reads must end, too
 	if cli.IsMisuse(err) || !errors.As(err, new(ranError)) {
 		fmt.Fprintf(last, "lockstep: %s (see '%s --help')\n", cli.OneLine(err), cmd.CommandPath())
 		return 2

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 func (a commands) operatorSnapshot() *cobra.Command {
@@ -59,8 +59,8 @@ func (s *snapshotAnswer) rows(w io.Writer) {
 }
 
 // readSnapshot reads what a backup says of itself; verify, whether it is so.
-func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*backup.File, *snapshotAnswer, error) {
-	b, err := backup.Open(r, size)
+func readSnapshot(r io.ReaderAt, size int64, file string, verify bool) (*archive.File, *snapshotAnswer, error) {
+	b, err := archive.Open(r, size)
 	if err == nil && verify {
 		err = b.Verify()
 	}

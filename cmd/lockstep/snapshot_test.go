@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/backup"
-	"github.com/lockstep-kms/lockstep/backup/place"
-	"github.com/lockstep-kms/lockstep/backup/place/s3test"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
 )
 
-const testBackup = "../../backup/testdata/format-1.backup"
+const testBackup = "../../server/backup/archive/testdata/format-1.backup"
 
 // saving answers a backup that ends after some bytes, and what a restore is told.
 func saving(t *testing.T, bytes int, restored ...*ceremony.RestoreSnapshotAnswer) (*node, map[string]string) {
@@ -114,8 +114,8 @@ func TestNewestSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, dir := s3test.Start(t), t.TempDir()
-	at := place.Scheme + s3test.Bucket + "/prod"
-	bucket, err := place.NewBucket(at, s.Getenv)
+	at := store.Scheme + s3test.Bucket + "/prod"
+	bucket, err := store.NewBucket(at, s.Getenv)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,23 +124,23 @@ func TestNewestSnapshot(t *testing.T) {
 		name, value, _ := strings.Cut(v, "=")
 		env[name] = value
 	}
-	put := func(name backup.Name, content []byte) {
+	put := func(name archive.Name, content []byte) {
 		t.Helper()
-		for _, p := range []place.Place{place.Directory{Path: dir}, bucket} {
+		for _, p := range []store.Place{store.Directory{Path: dir}, bucket} {
 			if err := p.Put(t.Context(), name.String(), func(w io.Writer) error { _, err := w.Write(content); return err }, func(io.ReaderAt, int64) error { return nil }); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	newest := backup.Name{Cluster: strings.Repeat("a", 32), Epoch: 2, Made: time.Unix(1e9+1, 0), Node: "a"}
+	newest := archive.Name{Cluster: strings.Repeat("a", 32), Epoch: 2, Made: time.Unix(1e9+1, 0), Node: "a"}
 	put(newest, raw)
-	put(backup.Name{Cluster: newest.Cluster, Epoch: 1, Made: time.Unix(1e9, 0), Node: "a"}, []byte("before a restore"))
+	put(archive.Name{Cluster: newest.Cluster, Epoch: 1, Made: time.Unix(1e9, 0), Node: "a"}, []byte("before a restore"))
 	for _, at := range []string{dir, at, at + "/", at + "/" + newest.String()} {
 		if code, out, problem := lockstep(t, env, "", "operator", "snapshot", "verify", at); code != 0 || !strings.Contains(out, newest.String()) {
 			t.Errorf("%s: %d %s %s", at, code, out, problem)
 		}
 	}
-	put(backup.Name{Cluster: strings.Repeat("b", 32), Epoch: 1, Made: time.Unix(1e9, 0), Node: "a"}, raw)
+	put(archive.Name{Cluster: strings.Repeat("b", 32), Epoch: 1, Made: time.Unix(1e9, 0), Node: "a"}, raw)
 	for _, at := range []string{dir, at} {
 		if code, _, problem := lockstep(t, env, "", "operator", "snapshot", "verify", at); code != 1 || !strings.Contains(problem, "several clusters") {
 			t.Errorf("%s: %d %s", at, code, problem)

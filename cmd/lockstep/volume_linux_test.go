@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/service/servicetest"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
 // volumeRig has the key and the credentials of docs/volumes.md, and an image file, disk. None of these tests needs dm-crypt.

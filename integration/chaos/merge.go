@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/offline"
 )
 
@@ -26,7 +26,7 @@ type past struct {
 type source struct {
 	content []byte
 	dir     string
-	file    *backup.File // once it was opened
+	file    *archive.File // once it was opened
 }
 
 func (s *source) open() (err error) {

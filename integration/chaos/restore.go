@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 // savedBackup is a backup that the operator has taken.
 type savedBackup struct {
-	*backup.File
+	*archive.File
 	name  string // in the history
 	begun time.Duration
 }
@@ -26,7 +26,7 @@ type savedBackup struct {
 func saveBackup(r *run, n *node, _ int) error {
 	return r.alone("backup", func(ctx context.Context) error {
 		op := check.Op{Verb: check.Backup, Value: "backup " + r.users.unique()}
-		var f *backup.File
+		var f *archive.File
 		err := r.once(n, &op, func(o ...client.Option) (err error) { f, err = r.save(ctx, n, o...); return err })
 		if err == nil {
 			r.note(func(*check.History) { r.backups = append(r.backups, &savedBackup{f, op.Value, op.Begin}) })
@@ -36,7 +36,7 @@ func saveBackup(r *run, n *node, _ int) error {
 }
 
 // save fetches a backup, which also tells the digest of the node's state.
-func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*backup.File, error) {
+func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*archive.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var content bytes.Buffer
@@ -51,8 +51,8 @@ func (r *run) save(ctx context.Context, n *node, o ...client.Option) (*backup.Fi
 	return f, err
 }
 
-func openBackup(content []byte) (*backup.File, error) {
-	return backup.Open(bytes.NewReader(content), int64(len(content)))
+func openBackup(content []byte) (*archive.File, error) {
+	return archive.Open(bytes.NewReader(content), int64(len(content)))
 }
 
 // rollBack restores the last backup into the running cluster: first amid the faults that there are, and if that fails
@@ -142,7 +142,7 @@ func (r *run) restore(ctx context.Context, n *node, b *savedBackup, h holders, y
 	})
 }
 
-func stageBackup(ctx context.Context, c *client.Client, f *backup.File) (stage string, err error) {
+func stageBackup(ctx context.Context, c *client.Client, f *archive.File) (stage string, err error) {
 	state, err := io.ReadAll(f.Snapshot())
 	if err != nil {
 		return "", err

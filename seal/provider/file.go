@@ -13,9 +13,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockstep-kms/lockstep/aead"
-	"github.com/lockstep-kms/lockstep/platform"
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 // A key file is one line: the header, and the key as 64 hexadecimal digits.

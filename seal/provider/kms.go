@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/awsenv"
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 const maxAnswer = 64 << 10

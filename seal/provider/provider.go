@@ -11,9 +11,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // Provider is where such a key is encrypted and decrypted. It is safe for concurrent use.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 const labelTPM = "lockstep/seal/tpm/1 " // followed by the cluster's id

@@ -6,8 +6,8 @@ import (
 	"encoding/hex"
 	"errors"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/seal"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // Wrap has a provider keep a new key, which wraps the root key of b: c is its configuration. What the provider made of the key is read back first.

@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 // A ciphertext is HPKE (RFC 9180) in base mode, with DHKEM(P-256, HKDF-SHA256), HKDF-SHA256 and AES-256-GCM:

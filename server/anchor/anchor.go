@@ -11,10 +11,10 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/chain"
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/kms/catalog"
-	"github.com/lockstep-kms/lockstep/kms/service"
+	"github.com/lockstep-kms/lockstep/service"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
 const (
@@ -84,7 +84,7 @@ func (a *Keeper) probe(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-beat.Next(probeEvery):
+		case <-tick.Next(probeEvery):
 			if a.node.Audit.Blocked() {
 				_ = a.node.Audit.Healthy()
 			}

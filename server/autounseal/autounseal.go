@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
@@ -95,7 +95,7 @@ func (u *Unsealer) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-beat.Next(lookEvery):
+		case <-tick.Next(lookEvery):
 		}
 	}
 }

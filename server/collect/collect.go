@@ -16,10 +16,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/seal"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // Expiry is how long a collection waits for its last share, and then how long its ticket is valid.

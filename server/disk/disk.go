@@ -15,10 +15,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/metrics"
+	"github.com/lockstep-kms/lockstep/server/metrics"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 

@@ -8,8 +8,8 @@ import (
 	"math"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/stream"
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/nonblock"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 // Config shapes the node's log on standard error.
@@ -27,7 +27,7 @@ type Logs struct {
 	to     slog.Handler
 	level  slog.Level // of components that have none of their own
 	levels map[string]slog.Level
-	out    *stream.Writer // to standard error; nil: they write elsewhere
+	out    *nonblock.Writer // to standard error; nil: they write elsewhere
 }
 
 // New writes to w as a validated configuration says; a logger that is given stands in for w, and its level for the

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/trace"
+	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
 // Every component has the level that is configured for it, else the one for all.

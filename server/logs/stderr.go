@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/lockstep-kms/lockstep/stream"
+	"github.com/lockstep-kms/lockstep/internal/nonblock"
 )
 
 // Open makes the loggers of a node, which write to standard error; a logger that is given stands in for that. Nothing that logs
@@ -16,7 +16,7 @@ func Open(c Config, node string, given *slog.Logger) *Logs {
 	}
 	var line bytes.Buffer // owned by the goroutine that writes for out
 	notices := slog.New(New(c, node, nil, &line).to).With("component", "node")
-	out := stream.New(os.Stderr, func(lost uint64) []byte {
+	out := nonblock.New(os.Stderr, func(lost uint64) []byte {
 		line.Reset()
 		notices.Warn("lines of this log were lost: standard error was not read", "lines", lost)
 		return line.Bytes()

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/backup"
 	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
 )
 
 // Backup writes the state in a stopped node's data directory as a backup, and changes nothing in the directory. The
@@ -18,7 +18,7 @@ func Backup(dir string, w io.Writer) error {
 		return err
 	}
 	unsigned := func(seal.Config, []byte) ([32]byte, error) { return [32]byte{}, nil }
-	_, err = backup.Write(w, kept.view, time.UnixMilli(kept.view.LogTime()), "", "", unsigned)
+	_, err = archive.Write(w, kept.view, time.UnixMilli(kept.view.LogTime()), "", "", unsigned)
 	return err
 }
 

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/aead"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
-	"github.com/lockstep-kms/lockstep/secret"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 

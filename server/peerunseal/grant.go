@@ -4,9 +4,9 @@ import (
 	"crypto/ecdh"
 	"slices"
 
+	"github.com/lockstep-kms/lockstep/internal/secret"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
-	"github.com/lockstep-kms/lockstep/secret"
 )
 
 // A grant says that a node with this TPM may have a wrapper key. It is the Key of a seal.Wrapper, and a token: only an unsealed node opens it.

@@ -13,12 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/aead"
-	"github.com/lockstep-kms/lockstep/beat"
+	"github.com/lockstep-kms/lockstep/internal/aead"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/internal/tick"
 	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/seal/provider"
 	"github.com/lockstep-kms/lockstep/seal/tpm"
-	"github.com/lockstep-kms/lockstep/secret"
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
@@ -73,7 +73,7 @@ func NewSponsor(node Node, net Network, configured map[string]string) *Sponsor {
 
 // Run keeps an eye on the members that have a grant, until ctx ends.
 func (s *Sponsor) Run(ctx context.Context) {
-	for beat.Wait(ctx, lookEvery) {
+	for tick.Wait(ctx, lookEvery) {
 		if barrier, wrappers := s.node.Keys(); barrier != nil {
 			s.LookAround(ctx, barrier, wrappers)
 		}

@@ -11,26 +11,26 @@ var kept = []check.Rule{check.Kept}
 var Bugs = []Bug{
 	// Voters are known by their names, so a node with an empty disk counts as the one that it replaces.
 	{Name: "other-incarnation-votes", Rules: lost, edits: []edit{
-		{"server/replica/consensus/wire.go", "return transport.Incarnation(", "if BUG { return target }; OLD"},
-		{"server/replica/readindex.go", "answer.NodeID != string(s.ID)", "!BUG && OLD"},
+		{"server/cluster/consensus/wire.go", "return transport.Incarnation(", "if BUG { return target }; OLD"},
+		{"server/cluster/readindex.go", "answer.NodeID != string(s.ID)", "!BUG && OLD"},
 	}},
 	// A data directory is trusted: the node does not notice a copy, and the others do not notice that it went back.
 	{Name: "old-copy-votes", Rules: lost, edits: []edit{
-		{"server/replica/consensus/memory.go", "k.m.Born != born", "!BUG && OLD"},
-		{"server/replica/consensus/memory.go", "restored || q.Last < was.Applied", "!BUG && (OLD)"},
+		{"server/cluster/consensus/memory.go", "k.m.Born != born", "!BUG && OLD"},
+		{"server/cluster/consensus/memory.go", "restored || q.Last < was.Applied", "!BUG && (OLD)"},
 	}},
 	// A leader gives a read index as long as its own Raft says that it leads. It still asks the voters, for their clocks.
 	{Name: "read-without-majority", Rules: []check.Rule{check.Linearizable}, edits: []edit{
-		{"server/replica/readindex.go", "return index, r.verify(g)", "if BUG && r.stillLeads(g) { go r.verify(g); return index, nil }; OLD"},
+		{"server/cluster/readindex.go", "return index, r.verify(g)", "if BUG && r.stillLeads(g) { go r.verify(g); return index, nil }; OLD"},
 	}},
 	// A follower's lease counts from the last heartbeat, which says nothing of what it has applied.
 	{Name: "lease-from-last-contact", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/replica/lease.go", "return max(0, l.sent+",
+		{"server/cluster/lease.go", "return max(0, l.sent+",
 			"if BUG && r.leadership.Load() == nil { return max(0, r.cfg.Bound()-time.Since(r.raft.LastContact())) }; OLD"},
 	}},
 	// A name is found to be free, but the transaction does not depend on that, and may write the revision that is there.
 	{Name: "dropped-guard", Rules: []check.Rule{check.Linearizable}, edits: []edit{
-		{"kms/gate/change.go", "c.Guard(catalog.Absent(ref))", "if !BUG { OLD }"},
+		{"service/gate/change.go", "c.Guard(catalog.Absent(ref))", "if !BUG { OLD }"},
 		{"fsm/apply.go", "w.Revision <= e.revision", "OLD && !(BUG && w.Revision == e.revision)"},
 	}},
 	// The ids of transactions are forgotten with the next command, so a retry after that is applied again.
@@ -55,11 +55,11 @@ var Bugs = []Bug{
 	}},
 	// A sealed node turns callers away without a record.
 	{Name: "refusal-without-record", Rules: []check.Rule{check.Audited}, edits: []edit{
-		{"kms/gate/record.go", "blocked := r.Audit.Append(&rec)", "if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
+		{"service/gate/record.go", "blocked := r.Audit.Append(&rec)", "if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
 	}},
 	// A caller's permissions stay cached until the access key changes, whatever becomes of the policies.
 	{Name: "stale-policy", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"kms/catalog/catalog.go", "s.view.Store(b.publish(batch.View))", `before := s.view.Load(); OLD
+		{"service/catalog/catalog.go", "s.view.Store(b.publish(batch.View))", `before := s.view.Load(); OLD
 			for i, now := 0, s.view.Load(); BUG && before != nil && i < len(now.known); i++ {
 				if cached := before.known[i].Load(); cached != nil {
 					was, _ := before.credentials.Get(cached.AccessKeyID)
@@ -71,14 +71,14 @@ var Bugs = []Bug{
 	}},
 	// A lease is only ever extended: neither a lower bound, nor its report, nor the next lease cuts it short.
 	{Name: "lease-outlives-bound", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/replica/lease.go", "min(l.bound, r.cfg.Bound())", "func() time.Duration { if BUG { return l.bound }; return OLD }()"},
-		{"server/replica/lease.go", "l.bound > bound", "!BUG && OLD"},
-		{"server/replica/lease.go", "p.sent > old.sent", "OLD && !(BUG && p.sent+p.bound < old.sent+old.bound)"},
+		{"server/cluster/lease.go", "min(l.bound, r.cfg.Bound())", "func() time.Duration { if BUG { return l.bound }; return OLD }()"},
+		{"server/cluster/lease.go", "l.bound > bound", "!BUG && OLD"},
+		{"server/cluster/lease.go", "p.sent > old.sent", "OLD && !(BUG && p.sent+p.bound < old.sent+old.bound)"},
 	}},
 	// A majority that knows a level is enough, both by the records and at the roll call.
 	{Name: "early-level", Rules: []check.Rule{check.Level}, edits: []edit{
-		{"server/replica/levels.go", "if len(why) == 0 && !s.Held", "if BUG && 2*len(why) < len(r.raft.Servers()) { why, s.Waiting = nil, nil }; OLD"},
-		{"server/replica/levels.go", "return strings.Join(all,", "if BUG && 2*len(all) < len(members) { all = nil }; OLD"},
+		{"server/cluster/levels.go", "if len(why) == 0 && !s.Held", "if BUG && 2*len(why) < len(r.raft.Servers()) { why, s.Waiting = nil, nil }; OLD"},
+		{"server/cluster/levels.go", "return strings.Join(all,", "if BUG && 2*len(all) < len(members) { all = nil }; OLD"},
 	}},
 	// Now and then a call of another node panics. The node survives that, and the caller tries again.
 	{Name: "survived-panic", Rules: []check.Rule{check.Recovers}, Sign: "panicked", edits: []edit{
@@ -86,20 +86,20 @@ var Bugs = []Bug{
 	}},
 	// A restore into a running cluster saves nothing of the state that it replaces.
 	{Name: "restore-without-saving", Rules: kept, Careless: true, edits: []edit{
-		{"server/snapshots/previous.go", "name := backup.PreviousName{", "if BUG { return nil }; OLD"},
+		{"server/backup/previous.go", "name := archive.PreviousName{", "if BUG { return nil }; OLD"},
 	}},
 	// A recovered cluster goes by the dates of the deletions that its directory has.
 	{Name: "recovery-holds-nothing", Rules: kept, Careless: true, edits: []edit{
-		{"kms/keys/held.go", "(at int64, allowed bool) {",
+		{"service/keys/held.go", "(at int64, allowed bool) {",
 			"OLD if BUG && c.Recovered > 0 { return w.until, w.until > 0 }"},
 	}},
 	// A leader takes a jump of all clocks for time that has passed.
 	{Name: "jump-counts-as-waiting", Rules: kept, Careless: true, Sign: "clocks-jump", edits: []edit{
-		{"server/replica/gaps.go", "expected = line.At(boot)", "OLD; if BUG { expected = now }"},
+		{"server/cluster/gaps.go", "expected = line.At(boot)", "OLD; if BUG { expected = now }"},
 	}},
 	// A voter is taken out by the last reports of the others, and nobody asks whether they are still there.
 	{Name: "remove-without-asking", Rules: []check.Rule{check.Recovers}, Careless: true, Sign: "out-of-order",
 		edits: []edit{
-			{"server/replica/majority.go", "r.follows(ctx, g, s)", "BUG || OLD"},
+			{"server/cluster/majority.go", "r.follows(ctx, g, s)", "BUG || OLD"},
 		}},
 }

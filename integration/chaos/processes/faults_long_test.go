@@ -19,7 +19,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/netns"
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 )
 
 // TestMain also plays a node that does nothing, so that a test sees the fault alone.

@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 func TestSchedules(t *testing.T) {
 	trial, err := New(Programs{}, 1, io.Discard) // skips before anything is built
 	must(t, err)
 	must(t, trial.Close())
-	cluster.Release(t, cluster.Release1) // skips without the history
+	testcluster.Release(t, testcluster.Release1) // skips without the history
 	programs, err := Build(t.TempDir())
 	must(t, err)
 	var all sync.WaitGroup // not t.Parallel, which runs one for each core: these mostly wait

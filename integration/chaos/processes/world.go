@@ -19,8 +19,8 @@ import (
 	"syscall"
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
-	"github.com/lockstep-kms/lockstep/integration/cluster"
 	"github.com/lockstep-kms/lockstep/integration/netns"
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
 )
 
 // Programs are the paths of what machines run.
@@ -40,8 +40,8 @@ func Build(dir string) (p Programs, err error) {
 	if err := run("go", "build", "-C", root, "-o", p.Current, "./cmd/lockstep"); err != nil {
 		return p, fmt.Errorf("run this inside Lockstep's source: %w", err)
 	}
-	for _, commit := range []string{cluster.Release1, cluster.Release2} {
-		program, err := cluster.BuildRelease(root, commit)
+	for _, commit := range []string{testcluster.Release1, testcluster.Release2} {
+		program, err := testcluster.BuildRelease(root, commit)
 		if err != nil {
 			return p, err
 		}

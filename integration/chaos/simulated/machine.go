@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/server"
-	"github.com/lockstep-kms/lockstep/server/replica"
+	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/storage"
 )
 
@@ -83,7 +83,7 @@ func (p *process) seams(cfg server.Config, release int) server.Seams {
 		APIListener: answers{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },
 		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
-		Timing: func(t *replica.Timing) { // idle simulated time costs processor time, too
+		Timing: func(t *cluster.Timing) { // idle simulated time costs processor time, too
 			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second/2, time.Second
 		},
 	}

@@ -20,7 +20,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/chaos/check"
-	"github.com/lockstep-kms/lockstep/integration/simnet"
+	"github.com/lockstep-kms/lockstep/internal/testutil/simnet"
 )
 
 // Run plays a schedule. trace gets what happens, with the nodes' logs.

@@ -75,7 +75,7 @@ var modelled = map[string]string{
 // notGiven says why this product does not give an error that AWS KMS has for an operation.
 var notGiven = map[string]string{
 	"CreateAlias/InvalidAliasName":              "AWS KMS answers ValidationException or NotAuthorizedException, and so does this",
-	"CreateGrant/LimitExceeded":                 "50,000 grants are too many for a test here; kms/service has one",
+	"CreateGrant/LimitExceeded":                 "50,000 grants are too many for a test here; service has one",
 	"CreateKey/InvalidArn":                      "the request names nothing by its ARN",
 	"DeleteAlias/KMSInvalidState":               "an alias can be deleted whatever the state of its key",
 	"DeleteImportedKeyMaterial/KMSInvalidState": "material can be deleted in every state that a key has here",
@@ -84,7 +84,7 @@ var notGiven = map[string]string{
 	"GetKeyRotationStatus/KMSInvalidState":      "it can be read in every state",
 	"GetKeyRotationStatus/UnsupportedOperation": "a key that cannot be rotated is not rotated",
 	"GetPublicKey/InvalidKeyUsage":              "every usage of an asymmetric key goes with its public key",
-	"ImportKeyMaterial/ExpiredImportToken":      "a token is good for 24 hours; kms/service has a test with a clock",
+	"ImportKeyMaterial/ExpiredImportToken":      "a token is good for 24 hours; service has a test with a clock",
 	"ListGrants/KMSInvalidState":                "grants can be listed in every state",
 	"ListKeyPolicies/KMSInvalidState":           "policies can be listed in every state",
 	"ListKeyRotations/KMSInvalidState":          "rotations can be listed in every state",

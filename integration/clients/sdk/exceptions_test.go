@@ -71,8 +71,8 @@ var neverGiven = map[string]string{
 	"Xks":                        "there are no key stores outside of the cluster",
 	"KeyUnavailable":             "there are no key stores outside of the cluster",
 	"InvalidAliasName":           "AWS KMS answers ValidationException or NotAuthorizedException, and so does this",
-	"KMSInternal":                "it is a fault; api/awskms and kms/service have its tests",
-	"ExpiredImportToken":         "a token is good for 24 hours; kms/service has a test with a clock",
+	"KMSInternal":                "it is a fault; api/awskms and service have its tests",
+	"ExpiredImportToken":         "a token is good for 24 hours; service has a test with a clock",
 }
 
 // elsewhere are those that no operation of TestErrors has, with the tests that provoke them.

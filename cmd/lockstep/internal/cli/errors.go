@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-kms/lockstep/api/client"
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 // usageError is an error in the command line: exit status 2.

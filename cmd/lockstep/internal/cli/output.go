@@ -22,8 +22,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/text"
 )
 
 // Print writes v as JSON, or calls table. What people typed reaches no terminal as it is, see package text.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/platform"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 
 	"github.com/lockstep-kms/lockstep/api/client"
 )

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/platform"
 )
 
 // The control socket carries one request a connection, "restart N\n" or "unseal SHARE...\n", and one answer line that

@@ -22,8 +22,8 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/nonblock"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/stream"
 )
 
 const defaultPort = 8200 // of the first node's API
@@ -62,7 +62,7 @@ Otherwise it uses a temporary folder that is removed on exit.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
-			out := stream.New(cmd.OutOrStdout(), nil) // the cluster outlives who reads this
+			out := nonblock.New(cmd.OutOrStdout(), nil) // the cluster outlives who reads this
 			defer out.Close()
 			return runDev(ctx, o, out)
 		},

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-kms/lockstep/integration/released"
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
 )
 
 // TestReleased holds the variables of the env file against what release 1 wrote.

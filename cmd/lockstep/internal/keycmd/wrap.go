@@ -16,8 +16,8 @@ import (
 
 	kwp "github.com/tink-crypto/tink-go/v2/kwp/subtle"
 
+	"github.com/lockstep-kms/lockstep/internal/text"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/text"
 )
 
 // Wrap encrypts key material for its import: with RSA-OAEP, or with a new AES key (RFC 5649) that is

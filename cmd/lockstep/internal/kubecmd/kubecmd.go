@@ -21,9 +21,9 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
+	"github.com/lockstep-kms/lockstep/internal/nonblock"
+	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/platform"
-	"github.com/lockstep-kms/lockstep/stream"
 )
 
 // maxRequest leaves room for the 32 KiB of annotations that the API allows.
@@ -52,7 +52,7 @@ be replaced without a restart. The log goes to standard error.
 			if err := platform.Harden(); err != nil {
 				return err
 			}
-			out := stream.New(a.Err, nil) // a log that nobody reads must not stop the API server
+			out := nonblock.New(a.Err, nil) // a log that nobody reads must not stop the API server
 			defer out.Close()
 			log := logger(out, a.JSON())
 			cluster, err := newNodes(func() (client.Config, error) { return configure(a, credentials) }, log)

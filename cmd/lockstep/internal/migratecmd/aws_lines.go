@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
-	"github.com/lockstep-kms/lockstep/text"
+	"github.com/lockstep-kms/lockstep/internal/text"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-kms/lockstep/awsenv"
+	"github.com/lockstep-kms/lockstep/internal/awsenv"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/cmd/lockstep/internal/cli"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/status"
 )
 
 // Diagnosis is what was found in a cluster.

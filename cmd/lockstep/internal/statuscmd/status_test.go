@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/api/client"
+	"github.com/lockstep-kms/lockstep/api/status"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
-	"github.com/lockstep-kms/lockstep/status"
 )
 
 var testNow = time.Unix(1_800_000_000, 0)

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-kms/lockstep/platform"
-	"github.com/lockstep-kms/lockstep/secret"
+	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
 const (

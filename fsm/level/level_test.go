@@ -1,0 +1,153 @@
+package level
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// state is a level and the records of nodes.
+type state struct {
+	level uint32
+	nodes []Node
+}
+
+func (s state) Level() uint32 { return s.level }
+
+func (s state) Ascend(kind fsm.Kind, _ fsm.ID, visit func(fsm.ID, fsm.Record) bool) {
+	visit("*", fsm.Record{Body: []byte{0xa1, 0, 2}}) // no node's
+	for _, n := range s.nodes {
+		body, err := cbor.Marshal(n)
+		if err != nil || kind != fsm.KindNode || !visit(fsm.ID(n.Name), fsm.Record{Body: body}) {
+			return
+		}
+	}
+}
+
+func TestAllow(t *testing.T) {
+	tags := &Feature{Name: "Tags", Level: 2}
+	old := Node{Name: "node-2", Version: "v0.9", Level: 1}
+	for name, c := range map[string]struct {
+		state state
+		says  []string // nothing: it is allowed
+	}{
+		"taken":         {state{level: 2}, nil},
+		"taken, higher": {state{level: 3, nodes: []Node{old}}, nil},
+		"old node": {state{1, []Node{old, {Name: "node-1", Level: 2}, {Name: "node-3", Level: 1, Removed: true}}},
+			[]string{"Tags need every node on release 2 or later", "node-2 runs release 1 (v0.9)", "remove"}},
+		"not taken yet": {state{1, []Node{{Name: "node-1", Level: 2}}}, []string{"not taken", "lockstep operator level take"}},
+		"only allowed":  {state{1, []Node{{Name: "node-4"}}}, []string{"not taken"}},
+	} {
+		err := Allow(c.state, tags)
+		if Taken(c.state, tags) != (len(c.says) == 0) || (err == nil) != (len(c.says) == 0) {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		for _, part := range c.says {
+			if !strings.Contains(err.Error(), part) || strings.Contains(err.Error(), "node-1") || strings.Contains(err.Error(), "node-3") || kms.CodeOf(err) != kms.CodeLevelNotTaken {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	}
+}
+
+func TestAllowWrites(t *testing.T) {
+	txn := &fsm.Txn{Writes: []fsm.Write{{Kind: fsm.KindKey}}}
+	if err := AllowWrites(state{level: 1}, txn); err != nil {
+		t.Error(err)
+	}
+	later := fsm.Write{Kind: fsm.KindLevel, ID: "no level"} // the only kind of level 2 that there always is
+	txn.Writes = append(txn.Writes, later)
+	if err := AllowWrites(state{level: 1}, txn); kms.CodeOf(err) != kms.CodeLevelNotTaken {
+		t.Errorf("a kind of level 2 in a state of level 1: %v", err)
+	}
+	if err := AllowWrites(state{level: 2}, txn); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestTable holds the table to the state machine: a kind of record is of the first release or has a level, and no level is
+// missing or above the newest.
+func TestTable(t *testing.T) {
+	levels := map[uint32]bool{fsm.FirstLevel: true}
+	for _, f := range Table {
+		levels[f.Level] = true
+		if f.Level <= fsm.FirstLevel || f.Level > Newest || f.Name == "" {
+			t.Errorf("%q has level %d: a feature has a name and a level above %d, and fsm.NewestLevel is the highest", f.Name, f.Level, fsm.FirstLevel)
+		}
+	}
+	source, err := os.ReadFile("table.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if declared := bytes.Count(source, []byte("&Feature{")); declared != len(Table) {
+		t.Errorf("%d features are declared, %d are in the table", declared, len(Table))
+	}
+	if len(levels) != Newest {
+		t.Errorf("there are features of levels %v, and fsm.NewestLevel is %d", slices.Sorted(maps.Keys(levels)), Newest)
+	}
+	for kind := fsm.Kind(1); !strings.HasPrefix(kind.String(), "kind "); kind++ {
+		if first := kind <= fsm.KindAuditAnchor; first != (byKind[kind] == nil) {
+			t.Errorf("records of kind %v are of the first release: %v. Later ones are named in the Records of a feature in table.go, and only those", kind, first)
+		}
+	}
+}
+
+// Kinds of records are held back by AllowWrites; whoever writes anything else that is new has to ask.
+func TestEveryFeatureIsAskedFor(t *testing.T) {
+	table, err := os.ReadFile("table.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := filepath.Glob("../../service/*/*.go")
+	if err != nil || len(files) < 50 {
+		t.Fatal(len(files), err)
+	}
+	files = append(files, "../../server/cluster/members.go") // writes the records of nodes
+	var writers []byte
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasSuffix(file, "_test.go") {
+			writers = append(writers, source...)
+		}
+	}
+	for _, feature := range regexp.MustCompile(`(\w+) += &Feature\{.*(?:Fields|Values): `).FindAllSubmatch(table, -1) {
+		if !regexp.MustCompile(`(\.Allow\(|level\.Taken\(v, )level\.` + string(feature[1])).Match(writers) {
+			t.Errorf("nobody asks View.Allow(level.%s) before writing it", feature[1])
+		}
+	}
+}
+
+// Operators find in docs/upgrades.md what each level adds.
+func TestPageOfUpgrades(t *testing.T) {
+	page, err := os.ReadFile("../../docs/upgrades.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for level := uint32(fsm.FirstLevel); level <= Newest; level++ {
+		_, row, found := strings.Cut(string(page), fmt.Sprintf("\n| %d | ", level))
+		row, _, _ = strings.Cut(row, "\n")
+		if !found {
+			t.Errorf("docs/upgrades.md has no row of format version %d", level)
+		}
+		for _, f := range Table {
+			if f.Level == level && !strings.Contains(row, f.Name) {
+				t.Errorf("the row of format version %d does not name %q: %s", level, f.Name, row)
+			}
+		}
+	}
+}

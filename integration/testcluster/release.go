@@ -1,0 +1,87 @@
+package testcluster
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
+)
+
+// The commits of the releases, whose formats and public interfaces every later release keeps.
+const (
+	Release1 = "3ab29cbae8ffb851302d8258ba0b9acfe22f172d"
+	Release2 = "35f0dffa2f17c49c54e2611e2f4922d3cb75071c"
+)
+
+// Commits has the commit of each release, by its number.
+var Commits = map[int]string{1: Release1, 2: Release2}
+
+// ErrNoHistory says that an earlier release cannot be built from this copy of the source.
+var ErrNoHistory = errors.New("the source of an earlier release is missing")
+
+// Release is BuildRelease for a test. Without the history the test is skipped, and fails in CI.
+func Release(tb testing.TB, commit string) string {
+	tb.Helper()
+	path, err := BuildRelease(released.Source(tb), commit)
+	if errors.Is(err, ErrNoHistory) && os.Getenv("CI") == "" {
+		tb.Skip(err)
+	}
+	must(tb, err)
+	return path
+}
+
+// BuildRelease builds the product as it was at a commit of the repository in root and returns its path. What was built is kept
+// in the user's cache directory under the commit, for later runs.
+func BuildRelease(root, commit string) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(cache, "lockstep-releases", commit)
+	path := filepath.Join(dir, "lockstep")
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	source, err := os.MkdirTemp(dir, "source-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(source)
+	if err := checkout(root, commit, source); err != nil {
+		return "", fmt.Errorf("%w: %w", ErrNoHistory, err)
+	}
+	built := filepath.Join(source, "lockstep.built")
+	if err := run(source, "go", "build", "-ldflags", "-X main.version="+commit[:12], "-o", built, "./cmd/lockstep"); err != nil {
+		return "", err
+	}
+	return path, os.Rename(built, path) // whole or not at all: other test processes may look for it
+}
+
+// checkout puts the files of a commit of the repository in root into the empty directory to.
+func checkout(root, commit, to string) error {
+	if err := run(root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
+		return fmt.Errorf("commit %s is not in the history here: "+
+			"use a clone with the whole history ('git fetch --unshallow' makes one of a shallow clone): %w", commit, err)
+	}
+	if err := run(root, "git", "clone", "--quiet", "--shared", "--no-checkout", ".", to); err != nil {
+		return err
+	}
+	return run(to, "git", "checkout", "--quiet", "--detach", commit)
+}
+
+func run(dir, name string, args ...string) error {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+	}
+	return nil
+}

@@ -1,0 +1,33 @@
+package connlimit
+
+import "testing"
+
+func TestWhoHoldsMostMakesRoom(t *testing.T) {
+	r, evicted := New(10), ""
+	var leaves []func()
+	for _, g := range []struct {
+		name, from string
+		size       int
+		evicts     string
+	}{
+		{"a", "10.0.0.1", 2, ""},
+		{"b", "[2001:db8::1]:80", 2, ""},
+		{"c", "2001:db8::2", 2, ""},
+		{"d", "2001:db8::3", 4, ""},
+		{"e", "2001:db8::4", 1, "b"},
+		{"f", "10.0.0.2:80", 4, "cd"},
+		{"g", "10.0.0.3", 11, "fae"}, // too large, so it is alone
+	} {
+		evicted = ""
+		leaves = append(leaves, r.Enter(Source(g.from), g.size, func() { evicted += g.name }))
+		if evicted != g.evicts {
+			t.Errorf("%s evicts %q, want %q", g.name, evicted, g.evicts)
+		}
+	}
+	for _, leave := range leaves {
+		leave()
+	}
+	if r.Taken() != 0 || len(r.of) != 0 || len(r.guests) != 0 {
+		t.Errorf("after all have left: %+v", r)
+	}
+}

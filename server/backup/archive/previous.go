@@ -1,0 +1,35 @@
+package archive
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// PreviousName is the file name of the backup that a node saves before it replaces the cluster's state by a restore.
+//
+//	before-restore-20261201T000000Z-INDEX-NODE.backup
+type PreviousName struct {
+	Saved time.Time
+	Index uint64 // of the log when it was saved; it tells two restores of one second apart
+	Node  string // that saved it
+}
+
+var previousNamed = regexp.MustCompile(`^before-restore-(\d{8}T\d{6}Z)-(\d{1,19})-([a-z0-9.-]{1,63})\.backup$`)
+
+func (n PreviousName) String() string {
+	return fmt.Sprintf("before-restore-%s-%d-%s%s", n.Saved.UTC().Format(nameTime), n.Index, n.Node, Suffix)
+}
+
+// ParsePreviousName reads such a file name. ok is false for any other name.
+func ParsePreviousName(file string) (n PreviousName, ok bool) {
+	m := previousNamed.FindStringSubmatch(file)
+	if m == nil {
+		return n, false
+	}
+	index, _ := strconv.ParseUint(m[2], 10, 64) // Nineteen digits always fit.
+	saved, err := time.Parse(nameTime, m[1])
+	n = PreviousName{Saved: saved, Index: index, Node: m[3]}
+	return n, err == nil && n.String() == file
+}

@@ -1,0 +1,300 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// world is a cluster of one node with a backup of itself.
+type world struct {
+	t *testing.T
+	*servicetest.Cluster
+	node   *servicetest.Node
+	keeper *backup.Keeper
+	key    string
+	saved  *archive.File
+
+	beforeSwitch func() // runs when the restore is decided and not yet proposed
+}
+
+func newWorld(t *testing.T) *world {
+	t.Helper()
+	return worldAt(t, fsm.NewestLevel)
+}
+
+func worldAt(t *testing.T, level uint32) *world {
+	t.Helper()
+	w := &world{t: t, Cluster: servicetest.New(t), beforeSwitch: func() {}}
+	for w.State().Level() < level {
+		w.TakeLevel()
+	}
+	w.node = w.Node(servicetest.Options{Regions: []string{"us-east-1", "eu-west-1"}})
+	id := w.node.Catalog.View().ClusterID()
+	w.keeper = &backup.Keeper{
+		FSM: w.node.FSM, Catalog: w.node.Catalog, LogNow: w.Now, ClusterID: func() string { return id },
+		Propose: func(_ context.Context, txn *fsm.Txn) (fsm.Outcome, error) {
+			if txn.Event == "cluster.restored" {
+				w.beforeSwitch()
+			}
+			return w.Commit(txn)[0], nil
+		},
+		Name: w.node.Name, Version: "test", Partition: "aws", AllowUnlocked: true, Logger: slog.New(slog.DiscardHandler),
+		Clock:       w.Now,
+		PreviousDir: filepath.Join(t.TempDir(), "before-restore"),
+		Reach:       func() (int64, int64, error) { return 0, 0, nil },
+	}
+	w.node.Break(servicetest.Faults{ReadStaged: w.keeper.ReadStaged})
+	w.key = w.node.CreateKey(w.Root)
+	w.saved = w.save()
+	return w
+}
+
+func (w *world) save() *archive.File {
+	w.t.Helper()
+	var b bytes.Buffer
+	if _, err := w.keeper.Write(&b); err != nil {
+		w.t.Fatal(err)
+	}
+	f, err := archive.Open(bytes.NewReader(b.Bytes()), int64(b.Len()))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return f
+}
+
+// stage brings the backup to the cluster under a name.
+func (w *world) stage(name byte) error {
+	w.t.Helper()
+	state, err := io.ReadAll(w.saved.Snapshot())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	_, err = w.keeper.StageSnapshot(w.t.Context(), &ceremony.StageSnapshotRequest{Stage: stage(name), Data: state})
+	return err
+}
+
+func stage(name byte) string { return hex.EncodeToString(bytes.Repeat([]byte{name}, 16)) }
+
+func (w *world) restore(name byte) error {
+	w.t.Helper()
+	answer, err := w.agreeing(name, "")
+	if err == nil && !answer.Restored {
+		w.t.Fatalf("%+v", answer)
+	}
+	return err
+}
+
+// agreeing restores what was staged, and agrees to what a list names.
+func (w *world) agreeing(name byte, list string) (*ceremony.RestoreSnapshotAnswer, error) {
+	answer, _, err := w.keeper.RestoreSnapshot(w.t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(name), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Agreed: list})
+	return answer, err
+}
+
+func (w *world) rekey() (*ceremony.RekeyAnswer, error) {
+	answer, err := w.node.Do(w.Root, kms.OpRekey, &ceremony.RekeyRequest{Shares: 1, Threshold: 1, KeyShares: []kms.SensitiveString{w.KeyShare()}})
+	if err != nil {
+		return nil, err
+	}
+	return answer.(*ceremony.RekeyAnswer), nil
+}
+
+func (w *world) finish(made *ceremony.RekeyAnswer) error {
+	_, err := w.node.Do(w.Root, kms.OpRekeyFinish, &ceremony.KeySharesRequest{KeyShares: made.Shares})
+	return err
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// Each ceremony meets each other one that can be under way. The later one is refused, with the way out, and nothing was changed.
+func TestCeremoniesDoNotRunThroughEachOther(t *testing.T) {
+	for name, tt := range map[string]struct {
+		run  func(w *world) error
+		says string
+	}{
+		"a restore while a rekey is under way": {func(w *world) error {
+			_, err := w.rekey()
+			w.must(err)
+			return w.stage(1)
+		}, "rekey cancel"},
+		"a rekey that began while the backup came": {func(w *world) error {
+			w.must(w.stage(1))
+			w.Advance(time.Hour) // somebody thinks about what would come back
+			_, err := w.rekey()
+			w.must(err)
+			return w.restore(1)
+		}, "rekey cancel"},
+		"a rekey that begins while the restore is decided": {func(w *world) error {
+			w.must(w.stage(1))
+			w.Advance(time.Hour)
+			w.beforeSwitch = func() {
+				_, err := w.rekey()
+				w.must(err)
+			}
+			return w.restore(1)
+		}, "did not take it"},
+		"a rekey that is finished while the restore is decided": {func(w *world) error {
+			w.must(w.stage(1))
+			w.Advance(time.Hour)
+			w.beforeSwitch = func() {
+				made, err := w.rekey()
+				w.must(err)
+				w.must(w.finish(made))
+			}
+			return w.restore(1)
+		}, "did not take it"},
+		"a rekey while a backup is being restored": {func(w *world) error {
+			w.must(w.stage(1))
+			_, err := w.rekey()
+			return err
+		}, "A backup is being restored"},
+		"a restore after another one was begun": {func(w *world) error {
+			w.must(w.stage(1))
+			w.must(w.stage(2))
+			return w.restore(1)
+		}, "another restore was begun since"},
+		"two restores that are decided at once": {func(w *world) error {
+			w.must(w.stage(1))
+			w.beforeSwitch = func() {
+				w.beforeSwitch = func() {}
+				w.must(w.restore(1))
+			}
+			return w.restore(1)
+		}, "did not take it"},
+		"a backup while a rekey is finished": {func(w *world) error {
+			made, err := w.rekey()
+			w.must(err)
+			_, err = w.keeper.Write(writer(sync.OnceFunc(func() { w.must(w.finish(made)) })))
+			return err
+		}, "save again"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			if err := tt.run(w); err == nil || !strings.Contains(err.Error(), tt.says) {
+				t.Errorf("%v", err)
+			}
+		})
+	}
+}
+
+// writer runs at every write.
+type writer func()
+
+func (w writer) Write(b []byte) (int, error) {
+	w()
+	return len(b), nil
+}
+
+// A restore that was given up is in nobody's way for long, and a rekey that is over is not in that of a restore.
+func TestCeremoniesFollowEachOther(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	w.Advance(11 * time.Minute)
+	_, err := w.rekey()
+	w.must(err)
+	during := w.save()
+	_, err = w.node.Do(w.Root, kms.OpRekeyCancel, &kms.Empty{})
+	w.must(err)
+	w.saved = during
+	w.must(w.stage(2))
+	w.must(w.restore(2))
+	for !w.node.Catalog.Sealed() { // which it does by itself after a restore
+		runtime.Gosched()
+	}
+	w.node.Unseal()
+	answer, err := w.node.Do(w.Root, kms.OpRekeyStatus, &kms.Empty{})
+	w.must(err)
+	if s := answer.(*ceremony.RekeyStatusAnswer); s.Pending != nil {
+		t.Errorf("the rekey that was cancelled is back: %+v", s.Pending)
+	}
+}
+
+// A backup that is made while another one is being restored has nothing of that one.
+func TestBackupDuringARestore(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	during := w.save()
+	w.must(during.Verify())
+	if a, b := during.Manifest, w.saved.Manifest; a.Records != b.Records || a.Size > b.Size+1000 {
+		t.Errorf("%d records in %d bytes, without the restore %d in %d", a.Records, a.Size, b.Records, b.Size)
+	}
+	w.must(w.restore(1))
+}
+
+// Who agrees to what a restore brings back has agreed to what he was shown, and to nothing that was taken away after that.
+func TestAgreementToARestore(t *testing.T) {
+	w := newWorld(t)
+	other := w.node.CreateKey(w.Root)
+	w.saved = w.save()
+	disable := func(key string) {
+		t.Helper()
+		_, err := w.node.Do(w.Root, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+		w.must(err)
+	}
+	disable(w.key)
+	w.must(w.stage(1))
+	list := ""
+	for shown := 1; shown <= 2; shown++ {
+		answer, err := w.agreeing(1, list)
+		w.must(err)
+		if answer.Restored || len(answer.Revived) != shown || answer.List == list {
+			t.Fatalf("with %d keys disabled, and %q agreed to: %+v", shown, list, answer)
+		}
+		list = answer.List
+		if shown == 1 {
+			disable(other)
+		}
+	}
+	if answer, err := w.agreeing(1, list); err != nil || !answer.Restored {
+		t.Errorf("what was agreed to is not done: %+v, %v", answer, err)
+	}
+}
+
+// What a drill brings into the log is there after its parts are forgotten: who asks what is left of deleted keys has to know.
+func TestDrillIsRemembered(t *testing.T) {
+	w := newWorld(t)
+	if at := w.State().BroughtAt(); at != 0 {
+		t.Errorf("before: %d", at)
+	}
+	w.must(w.stage(1))
+	begun := w.State().BroughtAt()
+	w.Advance(time.Hour)
+	_, _, err := w.keeper.RestoreSnapshot(t.Context(), &ceremony.RestoreSnapshotRequest{Stage: stage(1), Parts: 1, Proof: w.saved.Proof, KeyShares: []kms.SensitiveString{w.KeyShare()}, Drill: true})
+	w.must(err)
+	done := w.State().BroughtAt()
+	w.Advance(10 * 24 * time.Hour)
+	w.DropTombstones()
+	if at := w.State().BroughtAt(); begun == 0 || done <= begun || at != done {
+		t.Errorf("begun at %d, done at %d, remembered as %d", begun, done, at)
+	}
+}
+
+// A node that is sealed during the call cannot say what would come back, and must not take that for nothing.
+func TestRestoreAtANodeThatWasSealedMeanwhile(t *testing.T) {
+	w := newWorld(t)
+	w.must(w.stage(1))
+	w.node.Catalog.Seal()
+	if answer, err := w.agreeing(1, ""); kms.CodeOf(err) != kms.CodeSealed {
+		t.Fatalf("%+v, %v", answer, err)
+	}
+}

@@ -1,0 +1,101 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+)
+
+// lostKinds are the kinds of records whose loss a restore names, the irreplaceable ones first.
+var lostKinds = []fsm.Kind{
+	fsm.KindKey, fsm.KindSecret, fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential, fsm.KindManagedPolicy,
+	fsm.KindProvider, fsm.KindAlias, fsm.KindGrant,
+}
+
+// lost calls found for everything that the present state (now) has and a restore of the earlier one (then) would lose.
+func lost(then, now *catalog.View, found func(ceremony.Difference)) {
+	for _, kind := range lostKinds {
+		eachChanged(now, then, kind, func(is, was any) {
+			if d := loses(is, was); d.How != "" {
+				found(d)
+			}
+		})
+	}
+}
+
+// loses describes what is lost by reverting a record from is to was. A missing record is nil.
+func loses(is, was any) ceremony.Difference {
+	var d ceremony.Difference
+	switch is := is.(type) {
+	case *kms.Key:
+		d.What, d.Name = "key", is.ID
+		if was != nil {
+			d.How = keyLoses(is, was.(*kms.Key))
+		}
+	case *kms.Secret:
+		d.What, d.Name = "secret", is.Name
+		if was != nil {
+			d.How = secretLoses(is, was.(*kms.Secret))
+		}
+	case *kms.Account:
+		d.What, d.Name = "account", is.ID
+	case *kms.Identity:
+		d.What, d.Name = cmp.Or(is.Type, "identity"), cmp.Or(is.Name, is.Account)
+	case *kms.Credential:
+		d.What, d.Name = "access key", is.AccessKeyID
+	case *kms.ManagedPolicy:
+		d.What, d.Name = "policy", is.Name
+	case *kms.Provider:
+		d.What, d.Name = "identity provider", is.Name
+	case *kms.Alias:
+		d.What, d.Name = "alias", is.Name
+	case *kms.Grant:
+		d.What, d.Name = "grant", is.ID
+	}
+	if was == nil {
+		d.How = "is not in the backup"
+	}
+	return d
+}
+
+func keyLoses(is, was *kms.Key) string {
+	var versions, all []string
+	for _, m := range is.AllMaterials() {
+		if !m.Missing && !was.Holds(m.ID) {
+			versions = append(versions, strconv.Itoa(int(m.Version)))
+		}
+	}
+	if len(versions) > 0 {
+		all = append(all, losesVersions(versions))
+	}
+	if was.Deletion > 0 && (is.Deletion == 0 || was.Deletion < is.Deletion) {
+		all = append(all, "is pending deletion again, due "+kms.Time(was.Deletion).Format("2006-01-02"))
+	}
+	return strings.Join(all, " and ")
+}
+
+func secretLoses(is, was *kms.Secret) string {
+	var versions []string
+	for _, v := range is.Versions {
+		if old := was.Version(v.Version); !v.Destroyed && (old == nil || old.Destroyed || old.Created != v.Created) {
+			versions = append(versions, strconv.Itoa(v.Version))
+		}
+	}
+	if len(versions) == 0 {
+		return ""
+	}
+	return losesVersions(versions)
+}
+
+func losesVersions(versions []string) string {
+	if len(versions) > 5 {
+		return fmt.Sprintf("loses %d versions", len(versions))
+	}
+	return "loses version " + strings.Join(versions, ", ")
+}

@@ -1,0 +1,177 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/server/backup/archive"
+	"github.com/lockstep-kms/lockstep/server/backup/store"
+)
+
+// Before a restore replaces the state of a running cluster, the node that was asked saves that state as a backup: the
+// previous state. The node does it, and not the command line, so that every caller is protected.
+
+const (
+	// KeepPrevious is how long a previous state is kept: as long as a key's deletion waits by default.
+	KeepPrevious = 30 * 24 * time.Hour
+
+	// previousSpare is how much of the data directory's disk a previous state leaves to the log.
+	previousSpare = 32 << 20
+
+	// A fence counts as abandoned after a minute, and a little longer for each record that has to be saved.
+	fenceTime, fenceTimePerRecord = time.Minute, 100 * time.Microsecond
+)
+
+// fence stops new key material and secret values until the switch or lift. It returns the guard that the fence still
+// stands. Below level 3 there is no fence, and what is written while the state is being saved is in no backup.
+func (k *Keeper) fence(ctx context.Context) ([]fsm.Guard, error) {
+	v := k.FSM.View()
+	if !level.Taken(v, level.RestoreFence) {
+		return nil, nil
+	}
+	revision := v.NextRevision(fsm.KindRestore, fsm.FenceID)
+	guards := []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision}}
+	_, err := k.write(ctx, "restore.fenced", nil,
+		fsm.Write{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision, Body: []byte{0}})
+	if kms.CodeOf(err) == kms.CodeOutcomeUnknown { // Whatever became of the fence, no restore has taken place.
+		err = kms.Errorf(kms.CodeUnavailable, "The cluster did not answer in time. Nothing was restored; try again.")
+	}
+	return guards, err
+}
+
+// lift ends the fence that the guards name, even if the caller is gone. If that fails, the leader lifts it later.
+func (k *Keeper) lift(ctx context.Context, guards []fsm.Guard) {
+	if len(guards) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	revision := max(guards[0].Revision+1, k.FSM.View().NextRevision(fsm.KindRestore, fsm.FenceID))
+	lifted := fsm.Write{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: revision, Delete: true, Body: []byte{0}}
+	if _, err := k.write(ctx, "restore.unfenced", guards, lifted); err != nil && kms.CodeOf(err) != kms.CodeConflict {
+		k.Logger.WarnContext(ctx, "new keys and secrets stay refused for a minute after a failed restore", "error", err)
+	}
+}
+
+// liftAbandoned lifts the fence of a node that died during a restore. Its switch can no longer apply then.
+func (k *Keeper) liftAbandoned(ctx context.Context) {
+	v := k.FSM.View()
+	fence, stands := v.Get(fsm.KindRestore, fsm.FenceID)
+	age := (time.Duration(k.LogNow()-fence.Stamp) * time.Millisecond).Abs()
+	records := v.Count(fsm.KindKey) + v.Count(fsm.KindMaterial) + v.Count(fsm.KindSecretValue)
+	if stands && age > fenceTime+time.Duration(records)*fenceTimePerRecord {
+		k.lift(ctx, []fsm.Guard{{Kind: fsm.KindRestore, ID: fsm.FenceID, Revision: fence.Revision}})
+	}
+}
+
+// savePrevious saves the present state, reads it back record by record, and says in the answer where it is.
+func (k *Keeper) savePrevious(ctx context.Context, answer *ceremony.RestoreSnapshotAnswer) error {
+	name := archive.PreviousName{Saved: kms.Time(k.Clock()), Index: k.FSM.View().Index(), Node: k.Name}
+	write := func(w io.Writer) error { _, err := k.Write(w); return err }
+	verify := func(r io.ReaderAt, size int64) error {
+		f, err := archive.Open(r, size)
+		if err != nil {
+			return err
+		}
+		return f.Verify()
+	}
+	err := os.MkdirAll(k.PreviousDir, 0o700)
+	if err == nil {
+		err = platform.SyncDir(filepath.Dir(k.PreviousDir))
+	}
+	if err == nil {
+		err = store.Directory{Path: k.PreviousDir, Spare: previousSpare}.Put(ctx, name.String(), write, verify)
+	}
+	if err != nil {
+		return kms.Errorf(kms.CodeConflict, "Nothing was restored, because %s could not save the present state first: "+
+			"%v. Make room in its data directory, or ask another node.", k.Name, err)
+	}
+	p := k.previousState(name)
+	answer.PreviousState, answer.PreviousStateNode, answer.PreviousStateUntil = p.File, k.Name, &p.Until
+	k.Logger.WarnContext(ctx, "the state before a restore is saved", "file", p.File, "until", p.Until)
+	return nil
+}
+
+func (k *Keeper) previousState(name archive.PreviousName) ceremony.PreviousState {
+	saved := name.Saved.Truncate(time.Second)
+	return ceremony.PreviousState{
+		File: filepath.Join(k.PreviousDir, name.String()), SavedAt: saved, Until: saved.Add(KeepPrevious),
+	}
+}
+
+// previousStates lists the previous states on this node, the oldest first.
+func (k *Keeper) previousStates() (all []ceremony.PreviousState, err error) {
+	files, err := store.Directory{Path: k.PreviousDir}.List(context.Background())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, f := range files {
+		if name, ok := archive.ParsePreviousName(f.Name); ok {
+			all = append(all, k.previousState(name))
+		}
+	}
+	return all, err
+}
+
+// OpenPrevious implements gate.Cluster. A node that is not the one in its name refuses as unavailable,
+// so that the client asks the next one.
+func (k *Keeper) OpenPrevious(file string) (*ceremony.SnapshotAnswer, error) {
+	name, ok := archive.ParsePreviousName(file)
+	if !ok {
+		return nil, kms.Errorf(kms.CodeValidation, "That is not the file name of a state that a restore has saved.")
+	}
+	path := k.previousState(name).File
+	switch _, err := os.Stat(path); {
+	case err != nil && name.Node != k.Name:
+		return nil, kms.Errorf(kms.CodeUnavailable, "That state is saved on %s: ask that node.", name.Node)
+	case err != nil:
+		return nil, kms.Errorf(kms.CodeNotFound, "%s has no such file; 'lockstep operator destruction status' "+
+			"lists the saved states.", k.Name)
+	}
+	return &ceremony.SnapshotAnswer{Content: func(w io.Writer) error {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		_, err = io.Copy(w, f)
+		return err
+	}}, nil
+}
+
+// RemovePrevious removes the previous states whose time is over, and returns their paths. They may be the last copy of
+// a key, so they stay until a restore is released, and time that the cluster has not seen pass does not count.
+func (k *Keeper) RemovePrevious() (removed []string, err error) {
+	all, err := k.previousStates()
+	v := k.FSM.View()
+	clock := v.Clock()
+	for _, p := range all {
+		if v.Held() || clock.Seen == 0 || !clock.Elapsed(p.SavedAt.UnixMilli(), p.Until.UnixMilli()) {
+			continue
+		}
+		if failed := os.Remove(p.File); failed != nil {
+			return removed, failed
+		}
+		removed = append(removed, p.File)
+	}
+	return removed, err
+}
+
+// SweepPrevious removes what an interrupted save has left. The node calls it before it serves.
+func (k *Keeper) SweepPrevious(ctx context.Context) error {
+	err := store.Directory{Path: k.PreviousDir}.Sweep(ctx, func(string) bool { return true })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

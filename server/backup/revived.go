@@ -1,0 +1,149 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+)
+
+// revivedKinds are the kinds of records on which rights depend.
+var revivedKinds = []fsm.Kind{
+	fsm.KindAccount, fsm.KindKey, fsm.KindPolicy, fsm.KindGrant, fsm.KindAlias, fsm.KindIdentity, fsm.KindCredential,
+	fsm.KindManagedPolicy, fsm.KindProvider, fsm.KindSecret, fsm.KindSetting,
+}
+
+// revived calls found for everything that a restore would bring back: the keys, access keys and other rights that the
+// earlier state (then) has and the present one (now) has no more.
+func revived(then, now *catalog.View, found func(ceremony.Difference)) {
+	for _, kind := range revivedKinds {
+		eachChanged(then, now, kind, func(was, is any) {
+			if what, name, how := revives(was, is); how != "" {
+				found(ceremony.Difference{What: what, Name: name, How: how})
+			}
+		})
+	}
+	const bound = kms.SettingRevocationBound
+	if !then.Has(then.IDs().Setting(bound)) && then.RevocationBound() > now.RevocationBound() {
+		found(ceremony.Difference{What: "setting", Name: bound, How: "has its default again"})
+	}
+}
+
+// eachChanged visits the records of a kind that view a has and view b has differently or lacks; then inB is nil. A
+// record that does not open in a is passed over, since it is of no use there.
+func eachChanged(a, b *catalog.View, kind fsm.Kind, visit func(inA, inB any)) {
+	a.State().Ascend(kind, "", func(id fsm.ID, r fsm.Record) bool {
+		ref := fsm.Ref{Kind: kind, ID: id}
+		other, live := b.State().Get(kind, id)
+		if live && bytes.Equal(other.Body, r.Body) {
+			return true
+		}
+		inA, err := a.Open(ref)
+		if err != nil {
+			return true
+		}
+		var inB any
+		if live {
+			inB, _ = b.Open(ref)
+		}
+		if !reflect.DeepEqual(inA, inB) { // Otherwise it was only sealed anew.
+			visit(inA, inB)
+		}
+		for _, body := range []any{inA, inB} {
+			if c, is := body.(*kms.Credential); is {
+				clear(c.Secret)
+			}
+		}
+		return true
+	})
+}
+
+// revives describes the access regained by reverting a record from is to was, or returns "" if there is none. A missing record is nil.
+func revives(was, is any) (what, name, how string) {
+	back := func(enabled string) string {
+		if is == nil {
+			return "exists again"
+		}
+		return enabled
+	}
+	switch was := was.(type) {
+	case *kms.Key:
+		if now, there := is.(*kms.Key); there {
+			how = keyRevives(was, now)
+		}
+		return "key", was.ID, back(how)
+	case *kms.Alias:
+		if now, there := is.(*kms.Alias); there && now.KeyID == was.KeyID {
+			return "", "", ""
+		}
+		return "alias", was.Name, "names key " + was.KeyID + " again"
+	case *kms.Setting:
+		if now, there := is.(*kms.Setting); there && now.Value == was.Value {
+			return "", "", ""
+		}
+		return "setting", was.Name, "is " + was.Value + " again"
+	case *kms.Credential:
+		now, _ := is.(*kms.Credential)
+		if was.Disabled || now != nil && !now.Disabled {
+			return "", "", ""
+		}
+		return "access key", was.AccessKeyID, back("is active again")
+	case *kms.Account:
+		now, _ := is.(*kms.Account)
+		if was.Disabled || now != nil && !now.Disabled {
+			return "", "", ""
+		}
+		return "account", was.ID, back("is enabled again")
+	case *kms.Grant:
+		return "grant", was.ID, back("")
+	case *kms.Identity:
+		return cmp.Or(was.Type, "identity"), was.Name, back("has the policies of then")
+	case *kms.ManagedPolicy:
+		return "policy", was.Name, back("is as it was then")
+	case *kms.Provider:
+		return "identity provider", was.Name, back("is as it was then")
+	case *kms.Secret:
+		if now, there := is.(*kms.Secret); there && slices.ContainsFunc(was.Versions, func(v kms.SecretVersion) bool {
+			later := now.Version(v.Version)
+			return !v.Destroyed && (later == nil || later.Destroyed || later.Deleted != 0 && v.Deleted == 0)
+		}) {
+			how = "has versions again that were deleted or destroyed"
+		} else if there {
+			how = "is as it was then"
+		}
+		return "secret", was.Name, back(how)
+	case *kms.Policy:
+		return "policy of key", was.KeyID, back("is as it was then")
+	}
+	return "", "", ""
+}
+
+// keyRevives describes the access regained by reverting a key from now to was.
+func keyRevives(was, now *kms.Key) string {
+	var all []string
+	note := func(when bool, how string) {
+		if when {
+			all = append(all, how)
+		}
+	}
+	leaving := func(k *kms.Key) bool {
+		return k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion
+	}
+	note(was.State == kms.StateEnabled && now.State != kms.StateEnabled, "is enabled again")
+	note(was.State != kms.StateEnabled && !leaving(was) && leaving(now), "is no longer pending deletion")
+	note(was.MinDecryption < now.MinDecryption || was.MinEncryption < now.MinEncryption,
+		"has older versions enabled again")
+	note(was.DefaultPolicy && !now.DefaultPolicy, "has the default policy again")
+	// A policy may allow by a tag that was removed, or deny by one that was added.
+	note(!maps.Equal(was.Tags, now.Tags), "has the tags of then")
+	note(slices.ContainsFunc(was.AllMaterials(), func(m kms.Material) bool { return !m.Missing && !now.Holds(m.ID) }),
+		"has material again that the cluster no longer has")
+	return strings.Join(all, " and ")
+}

@@ -1,0 +1,169 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/server/backup/store/s3test"
+)
+
+func bucket(t *testing.T, s *s3test.Store) *Bucket {
+	t.Helper()
+	b, err := NewBucket("s3://"+s3test.Bucket+"/kms/prod/", s.Getenv)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func TestBucket(t *testing.T) {
+	s := s3test.Start(t)
+	exercise(t, bucket(t, s))
+	objects, uploads := s.Keys()
+	if !slices.Equal(objects, []string{"kms/prod/a", "kms/prod/c"}) || len(uploads) != 0 {
+		t.Errorf("the store has %q, and %q is unfinished", objects, uploads)
+	}
+}
+
+// One-piece and many-piece files alike: what the store does not take, cuts off or keeps waiting fails, and leaves nothing.
+func TestStoresThatFail(t *testing.T) {
+	is := func(q *http.Request, method, what string) bool {
+		return q.Method == method && strings.Contains(q.URL.RawQuery, what)
+	}
+	for name, tt := range map[string]struct {
+		meddle func(w http.ResponseWriter, q *http.Request) bool
+		want   func(error) bool
+	}{
+		"refuses": {func(w http.ResponseWriter, q *http.Request) bool {
+			if is(q, "PUT", "") {
+				_, _ = io.Copy(io.Discard, q.Body) // or the client may see a broken pipe before it sees the answer
+				http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+			}
+			return is(q, "PUT", "")
+		}, func(err error) bool {
+			return errors.Is(err, fs.ErrPermission) && strings.Contains(err.Error(), "AccessDenied")
+		}},
+		"hangs": {func(_ http.ResponseWriter, q *http.Request) bool {
+			if is(q, "PUT", "") {
+				_, _ = io.Copy(io.Discard, q.Body) // so that the server notices when the client goes
+				<-q.Context().Done()
+			}
+			return is(q, "PUT", "")
+		}, func(err error) bool { return errors.Is(err, context.DeadlineExceeded) }},
+		"cuts answers off": {func(w http.ResponseWriter, q *http.Request) bool {
+			if is(q, "GET", "GetObject") {
+				w.Header().Set("Content-Length", "100")
+				_, _ = w.Write([]byte("torn"))
+			}
+			return is(q, "GET", "GetObject")
+		}, func(err error) bool { return errors.Is(err, io.ErrUnexpectedEOF) }},
+	} {
+		for _, size := range []int{5, piece + 5} {
+			s := s3test.Start(t)
+			s.Meddle(tt.meddle)
+			b := bucket(t, s)
+			b.patience = 3 * time.Second
+			err := b.Put(t.Context(), "a", func(w io.Writer) error { _, err := w.Write(make([]byte, size)); return err }, func(r io.ReaderAt, size int64) error {
+				_, err := io.Copy(io.Discard, io.NewSectionReader(r, 0, size))
+				return err
+			})
+			if objects, uploads := s.Keys(); !tt.want(err) || len(objects)+len(uploads) != 0 {
+				t.Errorf("%s, %d bytes: %v; the store has %q and %q", name, size, err, objects, uploads)
+			}
+		}
+	}
+}
+
+// An answer that is cut off once is asked for again.
+func TestTornAnswer(t *testing.T) {
+	s := s3test.Start(t)
+	b := bucket(t, s)
+	torn := 0
+	s.Meddle(func(w http.ResponseWriter, q *http.Request) bool {
+		if q.Method != "GET" || q.Header.Get("Range") == "" || torn == 2 {
+			return false
+		}
+		torn++
+		w.Header().Set("Content-Length", "4")
+		_, _ = w.Write([]byte("te"))
+		return true
+	})
+	got := make([]byte, 4)
+	err := b.Put(t.Context(), "a", func(w io.Writer) error { _, err := io.WriteString(w, "text"); return err }, func(r io.ReaderAt, _ int64) error {
+		_, err := r.ReadAt(got, 0)
+		return err
+	})
+	if err != nil || string(got) != "text" || torn != 2 {
+		t.Errorf("%q, %v, torn %d times", got, err, torn)
+	}
+}
+
+func TestWhereBucketsAre(t *testing.T) {
+	s := s3test.Start(t)
+	for _, at := range []string{"s3://", "s3:///a", "s3://store:9000/bucket", "s3://key:secret@bucket", "s3://bucket?region=x", "/srv", "S4://a"} {
+		if _, err := NewBucket(at, s.Getenv); err == nil || strings.Contains(err.Error(), "secret@") {
+			t.Errorf("%s: %v", at, err)
+		}
+	}
+	listen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listen.Close()
+	for name, tt := range map[string]struct {
+		at   string
+		env  map[string]string
+		want func(error) bool
+	}{
+		"another bucket": {"s3://other", nil, func(err error) bool { return errors.Is(err, fs.ErrNotExist) }},
+		"no credentials": {"s3://backups", map[string]string{"AWS_SECRET_ACCESS_KEY": ""}, func(err error) bool {
+			return errors.Is(err, fs.ErrPermission) && strings.Contains(err.Error(), "are not set")
+		}},
+		"another's key":   {"s3://backups", map[string]string{"AWS_ACCESS_KEY_ID": "AKIAOTHER"}, func(err error) bool { return errors.Is(err, fs.ErrPermission) }},
+		"nobody is there": {"s3://backups", map[string]string{"AWS_ENDPOINT_URL_S3": "http://" + listen.Addr().String()}, func(err error) bool { var n net.Error; return errors.As(err, &n) }},
+	} {
+		b, err := NewBucket(tt.at, func(v string) string {
+			if value, ok := tt.env[v]; ok {
+				return value
+			}
+			return s.Getenv(v)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := b.List(t.Context()); !tt.want(err) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, err := NewBucket("s3://backups", func(v string) string { return map[string]string{"AWS_CA_BUNDLE": os.DevNull}[v] }); err == nil {
+		t.Error("a CA bundle without certificates is taken")
+	}
+}
+
+func TestBucketWhenKilled(t *testing.T) {
+	if os.Getenv(killedAt) != "" {
+		b, err := NewBucket("s3://"+s3test.Bucket, os.Getenv)
+		if err != nil {
+			t.Fatal(err)
+		}
+		killed(t, b, true)
+	}
+	s := s3test.Start(t)
+	b, err := NewBucket("s3://"+s3test.Bucket, s.Getenv)
+	if err != nil {
+		t.Fatal(err)
+	}
+	killed(t, b, true, s.Env()...)
+	if _, uploads := s.Keys(); len(uploads) != 0 {
+		t.Errorf("unfinished uploads stay: %q", uploads)
+	}
+}

@@ -1,0 +1,119 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+)
+
+var (
+	// ErrKept says that a file is out of sight, but that the bucket still has a version of it.
+	ErrKept = errors.New("the bucket keeps a version of it")
+	// ErrVersionsUnseen says that a bucket has versions which these credentials cannot list.
+	ErrVersionsUnseen = errors.New("the bucket has versions, and they cannot be listed (s3:ListBucketVersions)")
+)
+
+// version is one version of an object, or a delete marker.
+type version struct {
+	name, id       string
+	marker, latest bool
+}
+
+// versions lists the versions of the files whose names begin with start.
+func (b *Bucket) versions(ctx context.Context, start string) (all []version, err error) {
+	in := &s3.ListObjectVersionsInput{Bucket: &b.bucket, Prefix: b.key(start), Delimiter: aws.String("/")}
+	add := func(key, id *string, latest *bool, marker bool) {
+		name := strings.TrimPrefix(aws.ToString(key), b.prefix)
+		all = append(all, version{name, aws.ToString(id), marker, aws.ToBool(latest)})
+	}
+	for {
+		some, err := call(ctx, b, start, b.client.ListObjectVersions, in)
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range some.Versions {
+			add(v.Key, v.VersionId, v.IsLatest, false)
+		}
+		for _, m := range some.DeleteMarkers {
+			add(m.Key, m.VersionId, m.IsLatest, true)
+		}
+		if !aws.ToBool(some.IsTruncated) || aws.ToString(some.NextKeyMarker) == "" {
+			return all, nil
+		}
+		in.KeyMarker, in.VersionIdMarker = some.NextKeyMarker, some.NextVersionIdMarker
+	}
+}
+
+// Hidden implements Place.
+func (b *Bucket) Hidden(ctx context.Context) (names []string, err error) {
+	all, err := b.versions(ctx, "")
+	if errors.Is(err, fs.ErrPermission) || unsupported(err) {
+		return nil, b.unversioned(ctx)
+	}
+	hidden := map[string]bool{}
+	for _, v := range all {
+		hidden[v.name] = hidden[v.name] || v.marker && v.latest
+	}
+	for _, v := range all {
+		if !v.marker && hidden[v.name] {
+			names = append(names, v.name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// unversioned returns ErrVersionsUnseen if the first or last object has a version id. A bucket that never had
+// versioning gives none, so it needs no permission for versions.
+func (b *Bucket) unversioned(ctx context.Context) error {
+	files, err := b.List(ctx)
+	if len(files) == 0 {
+		return err
+	}
+	for _, f := range []File{files[0], files[len(files)-1]} {
+		head, err := b.head(ctx, f.Name)
+		if err == nil && aws.ToString(head.VersionId) != "" && *head.VersionId != "null" {
+			return ErrVersionsUnseen
+		}
+	}
+	return nil
+}
+
+// Purge implements Place. In a versioned bucket a plain delete only adds a marker, so each version is deleted by its
+// id. The markers go last: without them a version that stays would be the current one again.
+func (b *Bucket) Purge(ctx context.Context, name string) error {
+	own := func() ([]version, error) {
+		all, err := b.versions(ctx, name)
+		return slices.DeleteFunc(all, func(v version) bool { return v.name != name }), err
+	}
+	all, _ := own() // A failure matters only if the bucket has versions, which the delete will show.
+	if !slices.ContainsFunc(all, func(v version) bool { return v.marker && v.latest }) {
+		in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name)}
+		deleted, err := call(ctx, b, name, b.client.DeleteObject, in)
+		if err != nil {
+			return err
+		}
+		if all, err = own(); err != nil && aws.ToBool(deleted.DeleteMarker) {
+			return fmt.Errorf("%w: %s", ErrKept, err.Error())
+		}
+	}
+	for _, markers := range []bool{false, true} {
+		for _, v := range all {
+			if v.marker != markers {
+				continue
+			}
+			in := &s3.DeleteObjectInput{Bucket: &b.bucket, Key: b.key(name), VersionId: &v.id}
+			_, err := call(ctx, b, name, b.client.DeleteObject, in)
+			if err != nil && !markers && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("%w: %s", ErrKept, err.Error())
+			}
+		}
+	}
+	return nil
+}

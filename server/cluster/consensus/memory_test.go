@@ -1,0 +1,34 @@
+package consensus
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// FuzzMemory decodes bytes as what nodes ask each other of what they remember, and as what they note of it.
+func FuzzMemory(f *testing.F) {
+	f.Add([]byte{})
+	f.Add(rpc.Encode(recallRequest{Starts: 2, Mark: 3, Applied: 4, Last: 5}))
+	f.Add(rpc.Encode(recallAnswer{Forgot: true, Starts: 7}))
+	f.Add(rpc.Encode(memory{Schema: 1, Starts: 2, Others: []remembered{{ID: "a", Starts: 3}}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		again[recallRequest](t, b)
+		again[recallAnswer](t, b)
+		if m, err := decodeMemory(b); err == nil && m.Schema != 1 {
+			t.Fatalf("a memory of another schema: %+v", m)
+		}
+	})
+}
+
+func again[T any](t *testing.T, b []byte) {
+	v, err := rpc.Decode[T](b)
+	if err != nil {
+		return
+	}
+	first := rpc.Encode(v)
+	if w, err := rpc.Decode[T](first); err != nil || !bytes.Equal(first, rpc.Encode(w)) {
+		t.Fatalf("%T: %x decodes, but not what it is encoded to: %v", v, b, err)
+	}
+}

@@ -1,0 +1,301 @@
+package cluster
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// bind writes into the directories of all running nodes to which cluster they belong, as a server does once the log tells.
+func (c *simCluster) bind() {
+	c.t.Helper()
+	for _, n := range c.running() {
+		if err := errors.Join(n.data.SetEpochs(n.opened.f.View().Began(), 0), n.data.SetClusterID("00ff")); err != nil {
+			c.t.Fatal(err)
+		}
+		n.transport.Recheck()
+	}
+}
+
+// swap stops a node, moves its data directory away under a name, and starts it with the one that was moved away under another name, "" for an
+// empty one.
+func (c *simCluster) swap(away, back string, names ...string) {
+	c.t.Helper()
+	c.kill(names...)
+	for _, name := range names {
+		c.buried(name)
+		n := c.nodes[name]
+		err := os.Rename(n.dir, n.dir+away)
+		if back != "" {
+			err = errors.Join(err, os.Rename(n.dir+back, n.dir))
+		}
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// backup returns the state of the cluster.
+func (c *simCluster) backup() []byte {
+	c.t.Helper()
+	var b bytes.Buffer
+	if err := c.leader().opened.f.View().WriteSnapshot(&b); err != nil {
+		c.t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// restoreBackup puts a backup in the place of the cluster's state.
+func (c *simCluster) restoreBackup(backup []byte) {
+	c.t.Helper()
+	stage, v := fsm.StageID{byte(len(backup))}, c.leader().opened.f.View()
+	s := fsm.Switch{Epoch: fsm.NextEpoch(v.LogTime(), 7, v.Epoch()), Stage: stage, Parts: 1, Hash: sha256.Sum256(backup)}
+	for _, w := range []fsm.Write{{Kind: fsm.KindStaged, ID: stage.PartID(0), Body: backup}, {Kind: fsm.KindRestore, ID: fsm.SwitchID, Body: s.Encode()}} {
+		txn := c.leader().txn("", w.Body)
+		w.Revision = c.leader().opened.f.View().NextRevision(w.Kind, w.ID)
+		txn.Writes = []fsm.Write{w}
+		c.until("restoring", func() bool {
+			out, err := c.leader().r.Propose(c.t.Context(), txn)
+			return err == nil && (out.Status == fsm.Applied || out.Status == fsm.Repeated)
+		})
+	}
+	c.until("every node is restored", func() bool {
+		for _, n := range c.running() {
+			if n.opened.f.View().Epoch() != s.Epoch {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// restoredElsewhere gives a cluster that was restored into empty nodes, with the directories of before moved away as ".before".
+func restoredElsewhere(c *simCluster) {
+	c.run()
+	c.settled()
+	c.write("in the backup")
+	c.bind()
+	backup := c.backup()
+	c.swap(".before", "", names(3)...)
+	c.run()
+	c.settled()
+	c.restoreBackup(backup)
+	c.bind()
+	c.write("made since")
+}
+
+func (c *simCluster) saysLeftBehind(names ...string) {
+	c.t.Helper()
+	for _, name := range names {
+		s := c.nodes[name].r.Status()
+		if s.LeaderName != "" || s.CanWrite || !strings.Contains(s.Quarantined, "is from before the cluster was restored") || !strings.Contains(s.Quarantined, "keep it") {
+			c.t.Errorf("%s says %+v", name, s)
+		}
+	}
+}
+
+// Two nodes are started with what they had before the cluster was restored into empty nodes. They would be a majority of the old one.
+func TestDirectoriesOfBeforeARestore(t *testing.T) {
+	t.Parallel()
+	t.Run("beside a restored node", func(t *testing.T) {
+		simulate(t, 1, 3, func(c *simCluster) {
+			restoredElsewhere(c)
+			c.swap(".since", ".before", "node2", "node3")
+			time.Sleep(time.Second) // until the leader notices that it is alone
+			c.run("node2", "node3")
+			c.mustNotElect(10*time.Second, "two nodes had their directories of before")
+			c.saysLeftBehind("node2", "node3")
+			if why := c.nodes["node1"].r.Status().Reason; !strings.Contains(why, "directories of node2, node3") {
+				t.Errorf("the restored node says %q", why)
+			}
+
+			c.kill(names(3)...)
+			c.run("node2", "node3")
+			c.mustNotElect(10*time.Second, "they remembered what they were told")
+			c.saysLeftBehind("node2", "node3")
+
+			c.swap(".before", ".since", "node2", "node3")
+			if err := c.faultless(); err != nil {
+				t.Fatal(err)
+			}
+		})
+	})
+	t.Run("before the restored node", func(t *testing.T) {
+		simulate(t, 2, 3, func(c *simCluster) {
+			restoredElsewhere(c)
+			c.kill("node1")
+			c.swap(".since", ".before", "node2", "node3")
+			c.run("node2", "node3")
+			c.until("nobody tells them", func() bool { return len(c.leaders()) == 1 })
+			c.run("node1")
+			time.Sleep(10 * time.Second)
+			c.mustNotElect(10*time.Second, "the restored node was up")
+			c.saysLeftBehind("node2", "node3")
+		})
+	})
+	t.Run("one of them", func(t *testing.T) {
+		simulate(t, 3, 3, func(c *simCluster) {
+			restoredElsewhere(c)
+			c.swap(".since", ".before", "node3")
+			c.run("node3")
+			time.Sleep(10 * time.Second)
+			c.saysLeftBehind("node3")
+			c.write("the others go on")
+			c.swap(".before", "", "node3")
+			if err := c.faultless(); err != nil {
+				t.Fatalf("it does not join with an empty directory: %v", err)
+			}
+		})
+	})
+}
+
+// A node was recovered by itself. The directories of the others are a majority of the old cluster.
+func TestDirectoriesOfBeforeARecovery(t *testing.T) {
+	t.Parallel()
+	simulate(t, 5, 3, func(c *simCluster) {
+		c.run()
+		c.settled()
+		c.write("before")
+		c.bind()
+		c.kill(names(3)...)
+		c.buried("node1")
+		if r := c.nodes["node1"].recover(true); r.Epoch <= fsm.FirstEpoch {
+			t.Errorf("recovered into epoch %d", r.Epoch)
+		}
+		c.run("node1")
+		c.write("since")
+		c.run("node2", "node3")
+		time.Sleep(10 * time.Second)
+		c.saysLeftBehind("node2", "node3")
+		c.kill("node1")
+		c.mustNotElect(10*time.Second, "the recovered node was away")
+
+		c.kill("node2", "node3")
+		for _, name := range []string{"node2", "node3"} {
+			c.lose(name)
+		}
+		if err := c.faultless(); err != nil {
+			t.Fatalf("they do not join with empty directories: %v", err)
+		}
+	})
+}
+
+// A node is recovered although others are well, or were recovered, too: it does not start beside them.
+func TestRecoveredBesideOthersThatGoOn(t *testing.T) {
+	t.Parallel()
+	refuses := func(c *simCluster, name string) {
+		t.Helper()
+		c.network.Revive(name)
+		if err := c.nodes[name].open(); err == nil || !strings.Contains(err.Error(), "leads the cluster that it is from") {
+			t.Errorf("%s starts: %v", name, err)
+		}
+	}
+	t.Run("a majority", func(t *testing.T) {
+		simulate(t, 6, 3, func(c *simCluster) {
+			c.run()
+			c.settled()
+			c.bind()
+			c.kill("node3")
+			c.buried("node3")
+			c.nodes["node3"].recover(true)
+			c.write("without it")
+			refuses(c, "node3")
+			c.write("they go on")
+			c.lose("node3")
+			if err := c.faultless(); err != nil {
+				t.Fatal(err)
+			}
+		})
+	})
+	for _, order := range [][]string{{"node1", "node2"}, {"node2", "node1"}} {
+		t.Run("one that was recovered, "+order[0]+" first", func(t *testing.T) {
+			simulate(t, 7, 3, func(c *simCluster) {
+				c.run()
+				c.settled()
+				c.bind()
+				c.kill(names(3)...)
+				for _, name := range order {
+					c.buried(name)
+					c.nodes[name].recover(true)
+					time.Sleep(2 * time.Second) // epochs are ordered by the second in which they began
+				}
+				c.run("node1")
+				c.write("the first one goes on")
+				refuses(c, "node2")
+				c.kill("node1")
+				c.run("node2") // nobody is there to tell it
+				c.until("it leads", func() bool { return len(c.leaders()) == 1 })
+				c.run("node1")
+				time.Sleep(5 * time.Second)
+				if s := c.nodes[order[0]].r.Status(); s.CanWrite || !strings.Contains(s.Quarantined, "recovered from a single one") {
+					t.Errorf("both go on: %+v", s)
+				}
+				c.write("the one with the later epoch goes on")
+			})
+		})
+	}
+}
+
+// A cluster is restored while a node is away, which then follows by the log: the log is the same one.
+func TestNodeThatWasAwayDuringARestore(t *testing.T) {
+	t.Parallel()
+	simulate(t, 4, 3, func(c *simCluster) {
+		c.run()
+		c.settled()
+		c.until("the level of restores", c.taken)
+		c.write("in the backup")
+		c.bind()
+		backup := c.backup()
+		c.kill("node3")
+		c.restoreBackup(backup)
+		c.write("made since")
+		c.kill("node1")
+		c.run("node3")
+		c.write("with the one that was away")
+		if err := c.faultless(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestWhoIsHeededAboutALaterEpoch(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	leader := c.settled()
+	f := c.follower()
+	if err := errors.Join(leader.data.SetEpochs(5, 0), leader.data.SetClusterID("00ff")); err != nil {
+		t.Fatal(err)
+	}
+	p := peerOf(f, f.r.nodeID)
+	p.ClusterID = "00ff"
+	for _, epoch := range []uint64{0, 4, 5} { // release 1 tells none; who is behind has to be let in, to hear of it
+		p.Epoch = epoch
+		if err := leader.r.id.Check(p); err != nil {
+			t.Errorf("epoch %d: %v", epoch, err)
+		}
+	}
+	p.Epoch = 6
+	removed := p
+	removed.Name, removed.NodeID = "node9", "9"
+	removed.KeyHash[0]++
+	v := leader.opened.f.View()
+	gone := membership.Node{Schema: 1, Name: removed.Name, NodeID: removed.NodeID, KeyHash: removed.KeyHash[:], Removed: true}
+	if out, err := leader.r.Propose(t.Context(), membership.Replace(v, gone, 0, "node.removed", leader.r.LogNow())); err != nil || out.Status != fsm.Applied {
+		t.Fatal(out, err)
+	}
+	if err := leader.r.id.Check(removed); !rpc.WasRemoved(err) || leader.r.quarantined() != "" {
+		t.Errorf("a removed machine has put an end to a node: %v, %q", err, leader.r.quarantined())
+	}
+	wantKind(t, leader.r.id.Check(p), rpc.KindQuarantined)
+	if leader.r.Lease() == nil || leader.r.quarantined() == "" {
+		t.Error("it goes on")
+	}
+}

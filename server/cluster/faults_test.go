@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"hash/crc32"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/storage"
+)
+
+// faults sits beneath the guards of a log store.
+type faults struct {
+	mu   sync.Mutex
+	hang chan struct{} // guarded by mu: writes wait until it is closed; nil: none
+	fail error         // guarded by mu
+	held int           // guarded by mu: writes that wait
+	note []byte        // guarded by mu: what the node notes of itself and the others
+
+	term atomic.Pointer[chan struct{}] // a new term is stored once it is closed
+}
+
+// noted returns what the node's disk has of what it notes.
+func (f *faults) noted() noted {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n, _ := rpc.Decode[noted](f.note)
+	return n
+}
+
+func (f *faults) set(hang chan struct{}, fail error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.hang, f.fail = hang, fail
+}
+
+func (f *faults) wait() error {
+	f.mu.Lock()
+	hang, fail := f.hang, f.fail
+	if hang != nil {
+		f.held++
+	}
+	f.mu.Unlock()
+	if hang != nil {
+		<-hang
+	}
+	return fail
+}
+
+func (f *faults) holds() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.held
+}
+
+type faultyStore struct {
+	storage.Store
+	f *faults
+}
+
+func (s faultyStore) StoreLogs(logs []*raft.Log) error {
+	if err := s.f.wait(); err != nil {
+		return err
+	}
+	return s.Store.StoreLogs(logs)
+}
+
+func (s faultyStore) Set(key, value []byte) error {
+	if stored := s.f.term.Load(); stored != nil && string(key) == "CurrentTerm" {
+		<-*stored
+	}
+	err := s.Store.Set(key, value)
+	if err == nil && string(key) == "lockstep.memory" {
+		s.f.mu.Lock()
+		defer s.f.mu.Unlock()
+		s.f.note = slices.Clone(value[:len(value)-crc32.Size]) // the store adds a checksum
+	}
+	return err
+}
+
+func (s faultyStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+// noted is what a node has on its disk of its own starts and of the others, in the form that package consensus writes.
+type noted struct {
+	Starts uint64 `cbor:"1,keyasint"`
+	Others []struct {
+		ID      string `cbor:"1,keyasint"`
+		Starts  uint64 `cbor:"2,keyasint"`
+		Applied uint64 `cbor:"4,keyasint"`
+	} `cbor:"7,keyasint"`
+}
+
+func (m noted) has(id string, starts, applied uint64) bool {
+	for _, o := range m.Others {
+		if o.ID == id {
+			return o.Starts == starts && o.Applied >= applied
+		}
+	}
+	return false
+}

@@ -1,0 +1,339 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
+	"github.com/lockstep-kms/lockstep/storage"
+)
+
+// keep copies the data directory as it is on the disk now; the node may run.
+func (n *testNode) keep() string {
+	n.c.t.Helper()
+	to := filepath.Join(n.c.t.TempDir(), "copy")
+	if out, err := exec.Command("cp", "-a", n.dir, to).CombinedOutput(); err != nil {
+		n.c.t.Fatalf("%v: %s", err, out)
+	}
+	return to
+}
+
+// put back a copy as files of their own.
+func (n *testNode) restore(from string) {
+	n.wipe()
+	if out, err := exec.Command("cp", "-a", from, n.dir).CombinedOutput(); err != nil {
+		n.c.t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// rewind puts back a copy as a disk image would: the files keep their birth.
+func (n *testNode) rewind(from string) {
+	n.c.t.Helper()
+	name := filepath.Join("raft", "raft.db")
+	content, err := os.ReadFile(filepath.Join(from, name))
+	if err == nil {
+		err = os.WriteFile(filepath.Join(n.dir, name), content, 0o600)
+	}
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+}
+
+func (c *testCluster) has(n *testNode, id string) bool {
+	_, ok := n.opened.f.View().Get(fsm.KindSetting, fsm.ID(id))
+	return ok
+}
+
+// A majority acknowledges a write while one node is down. One of that majority forgets it, in each way in which disks
+// forget, and meets the node that was down before the one that knows is back.
+func TestForgetfulMajorityElectsNobody(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		before func(n *testNode) string       // what is kept while all are up
+		forget func(n *testNode, kept string) // what happens to the disk
+	}{
+		{"empty disk", func(*testNode) string { return "" }, func(n *testNode, _ string) { n.wipe() }},
+		{"copy put back", func(n *testNode) string { return n.keep() }, func(n *testNode, kept string) { n.restore(kept) }},
+		{"image from before the last start", func(n *testNode) string {
+			n.stop()
+			kept := n.keep()
+			n.start()
+			n.c.settled()
+			n.c.remembered(n)
+			return kept
+		}, func(n *testNode, kept string) { n.rewind(kept) }},
+		{"image of the running node", func(n *testNode) string {
+			kept := n.keep()
+			n.put("after the image")
+			n.c.remembered(n)
+			return kept
+		}, func(n *testNode, kept string) { n.rewind(kept) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			c := newCluster(t, names(3)...)
+			c.start()
+			c.settled()
+			knows, forgets, behind := c.nodes["node1"], c.nodes["node2"], c.nodes["node3"]
+			kept := tt.before(forgets)
+			behind.kill()
+			knows.put("acknowledged")
+			knows.kill()
+			forgets.kill()
+			tt.forget(forgets, kept)
+
+			c.start("node2", "node3")
+			c.until("they say whom they wait for", func() bool {
+				why := behind.r.Status().Reason
+				return strings.Contains(why, "1 of these nodes are back with their own data: node1") || strings.HasSuffix(why, "Start node1")
+			})
+			if forgets.r.raft.LeaderName() != "" || behind.r.raft.LeaderName() != "" {
+				t.Fatal("a leader was elected by a majority that forgot")
+			}
+			c.start("node1")
+			c.settled()
+			c.until("everyone is a sure voter", func() bool {
+				for _, n := range c.nodes {
+					if n.r.raft.Doubt() != consensus.Sure || !n.r.raft.Has(n.r.nodeID) {
+						return false
+					}
+				}
+				return true
+			})
+			for _, n := range c.nodes {
+				if err := n.r.Confirm(context.Background()); err != nil {
+					t.Fatalf("%s: %v", n.name, err)
+				}
+				if !c.has(n, "acknowledged") {
+					t.Errorf("%s lacks an acknowledged write", n.name)
+				}
+			}
+			// The one that had forgotten counts again.
+			knows.kill()
+			c.leader("node1").put("without the one that knew")
+		})
+	}
+}
+
+// remembered waits until all others have on their disks how far a node is, which takes them about a second.
+func (c *testCluster) remembered(n *testNode) {
+	c.t.Helper()
+	c.until("the others remember "+n.name, func() bool {
+		for _, other := range c.others(n) {
+			if !other.faults.noted().has(n.r.nodeID, n.faults.noted().Starts, n.opened.f.View().Index()) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// All directories are moved to other disks at once, file by file. Together they know everything, so nobody is asked.
+func TestMovedClusterGoesOn(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	c.settled().put("kept")
+	for _, n := range c.nodes {
+		n.stop()
+	}
+	for _, n := range c.nodes {
+		n.restore(n.keep())
+	}
+	c.start()
+	c.settled()
+	for _, n := range c.nodes {
+		if err := n.r.Confirm(context.Background()); err != nil || !c.has(n, "kept") {
+			t.Fatalf("%s: %v", n.name, err)
+		}
+	}
+}
+
+// Two of three disks are lost. What the last one has is recovered by a person, and the others join it.
+func TestRecover(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	c.settled().put("kept")
+	last := c.nodes["node2"]
+	c.until("node2 has it", func() bool { return c.has(last, "kept") })
+	for _, n := range c.nodes {
+		n.kill()
+		if n != last {
+			n.wipe()
+		}
+	}
+	c.start()
+	c.until("the node says what is left to do", func() bool { return strings.Contains(last.r.Status().Reason, "operator recover") })
+	for _, n := range c.nodes {
+		n.kill()
+	}
+	recover := last.recover
+	if r := recover(false); r.Name != "node2" || r.Term == 0 || !slices.Equal(r.Others, []string{"node1", "node3"}) {
+		t.Fatalf("it would recover %+v", r)
+	}
+	recover(true)
+	if r := recover(true); r.Name != "node2" || len(r.Others) != 0 {
+		t.Fatalf("after it was recovered there is %+v", r)
+	}
+	c.start()
+	c.settled()
+	for _, n := range c.nodes {
+		c.until(n.name+" is confirmed", func() bool { return n.r.Confirm(context.Background()) == nil })
+		if !c.has(n, "kept") {
+			t.Fatalf("%s lacks what was kept", n.name)
+		}
+	}
+}
+
+func TestLack(t *testing.T) {
+	voters := []raft.Server{{ID: "1", Address: "a"}, {ID: "2", Address: "b"}, {ID: "3", Address: "c"}}
+	sound := func(id string) statusAnswer { return statusAnswer{NodeID: id} }
+	for _, tt := range []struct {
+		name  string
+		own   statusAnswer
+		peers map[string]statusAnswer
+		says  string // "" when an election can go on, or waits for nodes that are merely down
+	}{
+		{"all there", sound("1"), map[string]statusAnswer{"b": sound("2"), "c": sound("3")}, ""},
+		{"two down", sound("1"), nil, ""},
+		{"one empty, majority whole", sound("1"), map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, ""},
+		{"one empty, one down", sound("1"), map[string]statusAnswer{"b": sound("9")}, "before 1 of these nodes are back with their own data: c."},
+		{"one old, one down", sound("1"), map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.Forgot}}, "before 1 of these nodes are back with their own data: c."},
+		{"itself old, one down", statusAnswer{NodeID: "1", Doubt: consensus.Forgot}, map[string]statusAnswer{"b": sound("2")}, "directories of a were"},
+		{"itself moved, one down", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("2")}, "directories of a were moved or copied, and only the others can tell whether they are up to date. Start c"},
+		{"all moved", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": {NodeID: "2", Doubt: consensus.Copied}, "c": {NodeID: "3", Doubt: consensus.Copied}}, ""},
+		{"one moved, one empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("9"), "c": sound("3")}, "go by what they say"},
+		{"another moved, one empty", sound("1"), map[string]statusAnswer{"b": sound("9"), "c": {NodeID: "3", Doubt: consensus.Copied}}, "lockstep operator recover"},
+		{"itself moved, two empty", statusAnswer{NodeID: "1", Doubt: consensus.Copied}, map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
+		{"two empty", sound("1"), map[string]statusAnswer{"b": sound("8"), "c": sound("9")}, "lockstep operator recover"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			got := lack(voters, "1", tt.own, tt.peers)
+			if (got == "") != (tt.says == "") || !strings.Contains(got, tt.says) {
+				t.Fatalf("it says %q", got)
+			}
+		})
+	}
+}
+
+// recover makes the directory of a stopped node a cluster of one, or says what it would do.
+func (n *testNode) recover(do bool) consensus.Recovery {
+	n.c.t.Helper()
+	dir, err := storage.Open(n.dir)
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	defer dir.Close()
+	r, err := consensus.Recover(dir, do)
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	return r
+}
+
+// A directory of the old cluster is started beside a node that was recovered without it. Neither takes what the other has for its own, and
+// what only one of them has is on neither replaced.
+func TestOldDirectoryBesideARecoveredNode(t *testing.T) {
+	for name, snapshot := range map[string]bool{"by log": false, "by snapshot": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, names(3)...)
+			for _, n := range c.nodes {
+				n.timing.TrailingLogs = 1
+			}
+			c.start()
+			c.settled().put("kept")
+			alone, old := c.nodes["node1"], c.nodes["node2"]
+			c.until("node1 has it", func() bool { return c.has(alone, "kept") })
+			alone.stop()
+			leader := c.settled()
+			for i := range 3 {
+				leader.put(fmt.Sprint("late ", i))
+			}
+			c.until("node2 has it", func() bool { return c.has(old, "late 2") })
+			old.stop()
+			c.nodes["node3"].stop()
+			alone.recover(true)
+			alone.start()
+			c.until("node1 leads alone", func() bool { return alone.r.Status().CanWrite && alone.r.Lease() == nil })
+			for i := range 9 {
+				alone.put(fmt.Sprint("new ", i))
+			}
+			if snapshot {
+				if err := alone.r.raft.Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			old.start()
+			c.until("node2 keeps apart what it has", func() bool { return strings.Contains(old.r.quarantined(), "move the directory away and keep it") })
+			if c.has(old, "new 0") || c.has(alone, "late 0") || old.r.Lease() == nil {
+				t.Error("the two states were mixed")
+			}
+			alone.put("it goes on")
+			old.stop()
+			state := fsm.New(fsm.Options{})
+			_, err := storage.Fsck(old.dir, storage.FsckOptions{Command: func(index uint64, data []byte) error {
+				state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
+				return state.Err()
+			}})
+			if n := state.View().Count(fsm.KindSetting); err != nil || n != 4 {
+				t.Errorf("node2 has %d of the four that it had: %v", n, err)
+			}
+		})
+	}
+}
+
+// Followers are moved to other disks, one right after the other, and the leader stays. Nobody is left who cannot confirm.
+func TestMovedOneAfterTheOther(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	leader := c.settled()
+	leader.put("kept")
+	for _, n := range c.others(leader) {
+		n.stop()
+		n.restore(n.keep())
+		n.start()
+	}
+	c.until("everyone is sure", func() bool {
+		for _, n := range c.nodes {
+			if n.r.raft.Doubt() != consensus.Sure || n.r.Confirm(context.Background()) != nil {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// The first leader stopped before it had sent anything: the others are empty, and it has more than the entry that forms the cluster.
+func TestFormingGoesOn(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	var servers []raft.Server
+	for _, name := range names(3) {
+		dir, err := storage.Open(c.nodes[name].dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		servers = append(servers, raft.Server{ID: raft.ServerID(dir.NodeID()), Address: raft.ServerAddress(name)})
+		if err := dir.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	log, err := storage.OpenLog(filepath.Join(c.nodes["node1"].dir, "raft"), storage.LogOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	formed := raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: servers})}
+	err = errors.Join(log.SetUint64([]byte("CurrentTerm"), 2), log.StoreLogs([]*raft.Log{&formed, {Index: 2, Term: 2, Type: raft.LogNoop}, {Index: 3, Term: 2, Type: raft.LogBarrier}}), log.Close())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.start()
+	c.settled().put("it formed")
+}

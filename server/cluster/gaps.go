@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
+)
+
+// watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Whatever ends by time asks
+// that record, so nothing is destroyed on the strength of a jump that a leader had no time to write down.
+func (r *Replica) watchTime(g *leadership) {
+	v := r.fsm.View()
+	if !g.noting.CompareAndSwap(false, true) {
+		return
+	}
+	// Nobody can cancel a deletion now, so this time is not measured.
+	if r.refusesProposals() != nil || r.split.Load() {
+		g.measured = nil
+		g.noting.Store(false)
+		return
+	}
+	if !level.Taken(v, level.SeenTime) {
+		g.found = r.median(g)
+		g.noting.Store(false)
+		return
+	}
+	clock := v.ClockAt(g.found)
+	clock.Agreed = v.ClockAt(r.median(g)).Agreed // The first record keeps a release that came after g.found.
+	next, line, write := r.readTime(g, clock)
+	if !write {
+		g.measured = line
+		g.noting.Store(false)
+		return
+	}
+	r.tasks.Go(func() {
+		defer g.noting.Store(false)
+		if err := r.putClock(g, v, next); err != nil {
+			r.log.Debug("the time was not noted", "error", err)
+			return
+		}
+		g.measured = line
+		if n := len(next.Gaps); n > 0 && next.Gaps[n-1].To == next.Seen {
+			gap := next.Gaps[n-1]
+			r.log.Warn("the clocks jumped, or the cluster was off or sealed: this time counts for no waiting period",
+				"from", time.UnixMilli(gap.From).UTC(), "to", time.UnixMilli(gap.To).UTC())
+		}
+	})
+}
+
+// readTime compares the voters' clocks with the time that this leader has measured on its boot clock, or else with the
+// time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be
+// written.
+func (r *Replica) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logtime.Sample, write bool) {
+	boot := r.clock.Boot()
+	now := r.medianAt(g, boot)
+	first := c.Seen == 0
+	if first {
+		c.Seen = g.found
+	}
+	if r.cfg.Opened.Sealed() { // nobody can cancel a deletion now, so this time is not noted as seen
+		return c, nil, first && now-c.Seen >= fsm.ClockStep
+	}
+	expected, line := c.Seen, g.measured
+	if line != nil {
+		expected = line.At(boot)
+	}
+	jumped := now-expected > fsm.ClockSlack || expected-now > fsm.TimeAhead
+	if line == nil || jumped {
+		line = &logtime.Sample{Wall: now, Boot: boot}
+	}
+	return c.Noted(expected, now), line, jumped || now-c.Seen >= fsm.ClockStep
+}
+
+// putClock logs the Clock as a duty of the leader, unless it has changed since v.
+func (r *Replica) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
+	write, guard := v.PutClock(c)
+	stamp := r.stamp(g)
+	t := fsm.Txn{Event: "time.noted", Based: max(stamp, v.LogTime()), Guards: []fsm.Guard{guard},
+		Writes: []fsm.Write{write}}
+	rand.Read(t.ID[:])
+	command, err := fsm.EncodeBatch(stamp, []fsm.Txn{t})
+	if err != nil {
+		return err
+	}
+	answer, err := r.apply(g.ctx, command)
+	if err != nil {
+		return err
+	}
+	if outcomes, _ := answer.([]fsm.Outcome); len(outcomes) != 1 || outcomes[0].Status != fsm.Applied {
+		return fmt.Errorf("the state machine answered %v", answer)
+	}
+	return nil
+}
+
+// Seen returns what a state says of the time that the cluster has seen pass.
+func (r *Replica) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(r.Clock()) }
+
+// Elapsed is Due for the end of a wait from one time until another, in which gaps do not count.
+func (r *Replica) Elapsed(from, until int64) bool {
+	c := r.fsm.View().Clock()
+	return c.Elapsed(from, until) && r.Due(c.End(from, until))
+}

@@ -1,0 +1,185 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	c.settled()
+	c.until("every node sees the newest level", func() bool {
+		for _, n := range c.nodes {
+			if n.opened.f.View().Level() != level.Newest {
+				return false
+			}
+		}
+		return true
+	})
+	f := c.follower()
+	if err := f.r.SettleLevel(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if s := f.r.Levels(t.Context()); s.Level != level.Newest || s.Next != 0 || s.Held || s.Waiting != nil || s.Reason != "" {
+		t.Errorf("%+v", s)
+	}
+	if n := f.opened.f.View().Count(fsm.KindLevel); n != level.Newest-1 {
+		t.Errorf("%d levels were taken", n)
+	}
+}
+
+// An init that comes before the cluster has formed is refused: it would overtake the level.
+func TestLevelIsNotSettledWithoutALeader(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start("node1")
+	wantKind(t, c.nodes["node1"].r.SettleLevel(t.Context()), rpc.KindNoQuorum)
+}
+
+// between starts a cluster in use, in which one follower runs the first release.
+func between(t *testing.T) (c *testCluster, old *testNode) {
+	t.Helper()
+	c = newCluster(t, names(3)...)
+	old = c.nodes["node3"]
+	old.level, old.timing.HeartbeatTimeout, old.timing.ElectionTimeout = fsm.FirstLevel, 2*time.Second, 2*time.Second // it does not lead
+	c.start()
+	leader := c.settled()
+	txn := leader.txn("", []byte{0})
+	txn.Writes[0].Kind, txn.Writes[0].Term, txn.Writes[0].ID = fsm.KindSealConfig, 0, "seal" // from now on there is something to return to
+	if out, err := leader.r.Propose(t.Context(), txn); err != nil || out.Status != fsm.Applied {
+		t.Fatal(out, err)
+	}
+	return c, old
+}
+
+// upgraded restarts a node with the newest release, and waits until every node knows.
+func (c *testCluster) upgraded(n *testNode) {
+	c.t.Helper()
+	n.stop()
+	n.level = 0
+	n.start()
+	c.settled()
+	c.until("nothing but time is in the way", func() bool {
+		s := c.leader().r.Levels(c.t.Context())
+		return len(s.Waiting) == 0
+	})
+}
+
+func (c *testCluster) taken() bool { return c.leader().opened.f.View().Level() == level.Newest }
+
+// While a member runs an earlier release the level is not taken, whoever asks.
+func TestLevelWaitsForOldNodes(t *testing.T) {
+	c, old := between(t)
+	f := c.follower()
+	c.pass(1000 * time.Hour)
+	c.settled()
+	early := f.r.levelTxn(f.opened.f.View(), fsm.FirstLevel+1) // a record of a kind that node3 does not know
+	if _, err := f.r.Propose(t.Context(), early); kms.CodeOf(err) != kms.CodeLevelNotTaken || !strings.Contains(err.Error(), "node3 runs release 1 (test)") || c.taken() {
+		t.Errorf("a record of the next level: %v", err)
+	}
+	_, err := f.r.TakeLevel(t.Context())
+	if rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node3 runs release 1 (test)") {
+		t.Errorf("taking the level: %v", err)
+	}
+	s := f.r.Levels(t.Context())
+	if s.Level != fsm.FirstLevel || s.Next != fsm.FirstLevel+1 || len(s.Waiting) != 1 || s.Waiting[0] != old.name || s.Due != 0 || s.Reason != "node3 runs release 1 (test)" {
+		t.Errorf("%+v", s)
+	}
+	// Not even a leader that believes otherwise takes it: it asks everyone first.
+	leader := c.leader()
+	if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), true); rpc.KindOf(err) != rpc.KindRefused || c.taken() {
+		t.Errorf("the roll was not called: %v", err)
+	}
+}
+
+func TestLevelIsTakenAfterAWhile(t *testing.T) {
+	c, old := between(t)
+	c.upgraded(old)
+	leader := c.leader()
+	s := leader.r.Levels(t.Context())
+	if left := time.Duration(s.Due-leader.r.LogNow()) * time.Millisecond; left < 23*time.Hour || left > 24*time.Hour || !strings.Contains(s.Reason, "24h") {
+		t.Errorf("%v are left: %+v", left, s)
+	}
+	c.pass(22 * time.Hour)
+	c.settled()
+	if c.taken() {
+		t.Error("it was taken early")
+	}
+	c.pass(3 * time.Hour)
+	c.until("the level is taken", c.taken)
+}
+
+func TestHeldLevel(t *testing.T) {
+	c, old := between(t)
+	c.upgraded(old)
+	f := c.follower()
+	v := f.opened.f.View()
+	if _, err := f.r.HoldLevel(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	c.pass(1000 * time.Hour)
+	leader := c.settled()
+	if s := f.r.Levels(t.Context()); !s.Held || s.Due != 0 || !strings.Contains(s.Reason, "holds") {
+		t.Errorf("%+v", s)
+	}
+	if err := leader.r.takeLevel(t.Context(), leader.r.leadership.Load(), false); err != nil || c.taken() {
+		t.Errorf("it was taken by itself: %v", err)
+	}
+	// One who decided before it was held comes too late.
+	if out, err := leader.r.propose(t.Context(), leader.r.levelTxn(v, fsm.FirstLevel+1), true); err != nil || out.Status == fsm.Applied {
+		t.Errorf("it was taken although it is held: %+v, %v", out, err)
+	}
+	index, err := f.r.TakeLevel(t.Context())
+	if err != nil || f.opened.f.View().Level() != level.Newest || f.opened.f.View().Index() < index {
+		t.Errorf("an operator asked for it: %v", err)
+	}
+	if s := f.r.Levels(t.Context()); s.Held || s.Next != 0 {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestHoldEnds(t *testing.T) {
+	c, old := between(t)
+	c.upgraded(old)
+	for _, hold := range []bool{true, true, false, false} {
+		if _, err := c.follower().r.HoldLevel(t.Context(), hold); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.pass(25 * time.Hour)
+	c.until("the level is taken", c.taken)
+}
+
+// A node of an earlier release has no way in or back once the level is taken, and says why.
+func TestOldReleasesAreRefused(t *testing.T) {
+	c, old := between(t)
+	c.upgraded(old)
+	if _, err := c.leader().r.TakeLevel(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	old.stop()
+	old.level = fsm.FirstLevel
+	old.start()
+	why := fmt.Sprintf("node node3 runs release 1 (test), which cannot read what this cluster writes: install release %d or later there; node", fsm.NewestLevel)
+	c.until("the node that went back says why it is refused", func() bool { return strings.Contains(old.r.Status().Reason, why) })
+
+	for _, n := range c.others(old) {
+		c.until(n.name+" refuses it, too", func() bool {
+			err := n.r.id.Check(peerOf(old, old.r.nodeID))
+			return rpc.KindOf(err) == rpc.KindRefused && strings.Contains(err.Error(), why)
+		})
+	}
+	leader := c.leader()
+	applicant := old.r.id.record() // by a connection from before
+	if err := leader.r.join(context.Background(), applicant); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), why) {
+		t.Errorf("a join: %v", err)
+	}
+}

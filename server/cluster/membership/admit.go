@@ -1,0 +1,34 @@
+package membership
+
+import (
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// Refusal decides from the records whether a peer may talk to the members.
+func Refusal(v *fsm.View, p transport.Peer) error {
+	if err := Barred(v, p.Name, p.KeyHash[:]); err != nil {
+		return err
+	}
+	n, _, known := Find(v, p.Name)
+	if !known {
+		return nil // may ask to join
+	}
+	return Admit(v, n, p.NodeID, p.KeyHash[:])
+}
+
+// Admit decides from the records of a name, of which n is the first, whether an incarnation may talk to the members.
+func Admit(v *fsm.View, n Node, nodeID string, keyHash []byte) error {
+	switch {
+	case n.IsRetired(nodeID):
+		return rpc.Errorf(rpc.KindRefused, "this incarnation of node %s was replaced by another: move its data directory away and keep it, then it joins as new", n.Name)
+	case n.Allowed:
+		return nil
+	case n.Removed:
+		return rpc.Removedf("node %s was removed; 'lockstep operator allow %s' lets it join again", n.Name, n.Name)
+	case n.NodeID == nodeID && len(n.KeyHash) > 0 && !n.HasKey(v, keyHash):
+		return rpc.Errorf(rpc.KindRefused, "the certificate of node %s has another key than before; 'lockstep operator allow %s' accepts it", n.Name, n.Name)
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+// Package membership reads what the replicated state says of the nodes: which ones there are, which key each one has, had and will have, and
+// who is refused for that. It decides from the records alone, so the same view gives the same answer on every node. It writes nothing: it
+// returns the transaction that changes a record.
+package membership
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"slices"
+	"sync/atomic"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// Node is the body of a record of kind node, whose id is the node's name. It is clear text: a
+// sealed node has to know its peers.
+//
+//	{0: schema 1, 1: name, 2: node id, 3: key hash, 4: api addr, 5: peer addr, 6: version,
+//	 7: feature level, 8: removed, 9: allowed, 10: [{1: node id, 2: log time ms}, ...], 13: demoted, 14: replica}
+type Node struct {
+	Schema       uint8     `cbor:"0,keyasint"`
+	Name         string    `cbor:"1,keyasint"`
+	NodeID       string    `cbor:"2,keyasint,omitempty"` // "" while a name is only allowed
+	KeyHash      []byte    `cbor:"3,keyasint,omitempty"` // SHA-256 of the certificate's public key
+	APIAddr      string    `cbor:"4,keyasint,omitempty"`
+	PeerAddr     string    `cbor:"5,keyasint,omitempty"`
+	Version      string    `cbor:"6,keyasint,omitempty"`
+	FeatureLevel uint32    `cbor:"7,keyasint,omitempty"`
+	Removed      bool      `cbor:"8,keyasint,omitempty"`
+	Allowed      bool      `cbor:"9,keyasint,omitempty"`  // may join once, whatever else the record says
+	Retired      []retired `cbor:"10,keyasint,omitempty"` // earlier incarnations, oldest first
+	Demoted      bool      `cbor:"13,keyasint,omitempty"` // has no vote until an operator gives it one
+	Replica      bool      `cbor:"14,keyasint,omitempty"` // has no vote, by its own configuration
+}
+
+// retired is an incarnation that another one replaced.
+type retired struct {
+	ID string `cbor:"1,keyasint"`
+	At int64  `cbor:"2,keyasint"` // log time, ms
+}
+
+const maxRetired = 16
+
+// Retire notes the current incarnation as a former one.
+func (n *Node) Retire(at int64) {
+	if n.NodeID == "" || n.IsRetired(n.NodeID) {
+		return
+	}
+	n.Retired = append(slices.Clone(n.Retired), retired{ID: n.NodeID, At: at})
+	if over := len(n.Retired) - maxRetired; over > 0 {
+		n.Retired = n.Retired[over:]
+	}
+}
+
+// IsRetired reports whether an incarnation was replaced by another.
+func (n *Node) IsRetired(id string) bool {
+	return slices.ContainsFunc(n.Retired, func(r retired) bool { return r.ID == id })
+}
+
+// Same reports whether two records say the same of a node that is in.
+func (n Node) Same(m Node) bool {
+	return n.NodeID == m.NodeID && bytes.Equal(n.KeyHash, m.KeyHash) && n.APIAddr == m.APIAddr && n.PeerAddr == m.PeerAddr &&
+		n.Version == m.Version && n.FeatureLevel == m.FeatureLevel && n.Removed == m.Removed && n.Allowed == m.Allowed && n.Replica == m.Replica
+}
+
+// Voteless reports whether the node is meant to have no vote.
+func (n Node) Voteless() bool { return n.Demoted || n.Replica }
+
+func decodeNode(body []byte) (Node, error) {
+	n, err := rpc.Decode[Node](body)
+	if err != nil || n.Schema != 1 || n.Name == "" || len(n.KeyHash) != 0 && len(n.KeyHash) != sha256.Size {
+		return Node{}, rpc.Errorf(rpc.KindInvalid, "a node record has an unknown form")
+	}
+	return n, nil
+}
+
+// Find returns the record of the node called name. One that does not decode counts as absent, but
+// has a revision.
+func Find(v *fsm.View, name string) (n Node, revision uint64, ok bool) {
+	rec, live := v.Get(fsm.KindNode, fsm.ID(name))
+	if !live {
+		return Node{}, 0, false
+	}
+	n, err := decodeNode(rec.Body)
+	return n, rec.Revision, err == nil
+}
+
+// Cache keeps what All returned last. The zero value is ready.
+type Cache struct{ last atomic.Pointer[cached] }
+
+type cached struct {
+	view  *fsm.View
+	nodes map[string]Node
+}
+
+// All is the function All, whose result must not be changed.
+func (c *Cache) All(v *fsm.View) map[string]Node {
+	last := c.last.Load()
+	if last == nil || last.view != v {
+		last = &cached{v, All(v)}
+		c.last.Store(last)
+	}
+	return last.nodes
+}
+
+// All returns every node record by name.
+func All(v *fsm.View) map[string]Node {
+	all := map[string]Node{}
+	v.Ascend(fsm.KindNode, "", func(id fsm.ID, rec fsm.Record) bool {
+		if id >= keysPrefix { // records of keys, which come last
+			return false
+		}
+		if n, err := decodeNode(rec.Body); err == nil {
+			all[n.Name] = n
+		}
+		return true
+	})
+	return all
+}
+
+// Replace is the transaction that replaces the record n.Name, last seen live at revision (0: none) in v, and notes which key the
+// node had before.
+func Replace(v *fsm.View, n Node, revision uint64, event string, based int64) *fsm.Txn {
+	id := fsm.ID(n.Name)
+	writes := []fsm.Write{nodeWrite(v, id, rpc.Encode(n))}
+	old, _, _ := Find(v, n.Name)
+	had := keysOf(v, n.Name)
+	if keys := had.follow(old, n); !keys.equal(had) {
+		writes = append(writes, keysWrite(v, n.Name, keys))
+	}
+	t := membershipTxn(v, event, based, writes)
+	t.Guards[0].Revision = revision
+	return t
+}
+
+// membershipTxn makes a transaction of writes of records as v has them.
+func membershipTxn(v *fsm.View, event string, based int64, writes []fsm.Write) *fsm.Txn {
+	t := &fsm.Txn{Event: event, Based: based, Writes: writes}
+	for _, w := range writes {
+		revision, live := v.Revision(w.Kind, w.ID)
+		if !live {
+			revision = 0
+		}
+		t.Guards = append(t.Guards, fsm.Guard{Kind: w.Kind, ID: w.ID, Revision: revision})
+	}
+	rand.Read(t.ID[:])
+	t.Request = sha256.Sum256(writes[0].Body)
+	return t
+}
+
+// nodeWrite writes a record of kind node after what v has of it.
+func nodeWrite(v *fsm.View, id fsm.ID, body []byte) fsm.Write {
+	return fsm.Write{Kind: fsm.KindNode, ID: id, Revision: v.NextRevision(fsm.KindNode, id), Body: body}
+}

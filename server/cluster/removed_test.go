@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// Secrets go to who has a place now, by name, node id and key, and to nobody while it is not known who that is.
+func TestTrusted(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	leader := c.settled()
+	f := c.follower()
+	good := peerOf(f, f.r.nodeID)
+	c.until("a member is trusted", func() bool { return leader.r.Trusted(good) == nil })
+	key, id, name := good, good, good
+	key.KeyHash[0]++
+	id.NodeID = "00000000000000000000000000000000"
+	name.Name = "node9"
+	for what, p := range map[string]transport.Peer{"another key": key, "another incarnation": id, "another name": name} {
+		if err := leader.r.Trusted(p); rpc.KindOf(err) != rpc.KindRefused {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	for _, n := range c.others(leader) {
+		c.isolate(n.name, true)
+	}
+	c.until("nobody is trusted by who hears nothing", func() bool { return rpc.KindOf(leader.r.Trusted(good)) == rpc.KindCannotConfirm })
+}
+
+// Who comes in while a node's view is stale is judged again once it is fresh.
+func TestStaleAdmissionIsTakenBack(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	leader := c.settled()
+	f := c.follower()
+	ctx := context.Background()
+	if _, err := leader.r.Remove(ctx, f.name); err != nil {
+		t.Fatal(err)
+	}
+	ask := func() bool {
+		_, err := rpc.Call[statusAnswer](ctx, f.r.transport, leader.name, methodStatus, empty{})
+		return err == nil
+	}
+	c.until("the removed node is refused", func() bool { return !ask() })
+	real := leader.r.id.fresh.Load()
+	stale := func() bool { return false }
+	leader.r.id.fresh.Store(&stale)
+	c.until("the removed node comes in", ask)
+	leader.r.id.fresh.Store(real)
+	c.until("it is refused again", func() bool { return !ask() })
+}

@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// offer is a key that the members know to be this node's next one.
+type offer struct {
+	key   [32]byte
+	since time.Duration // boot time at which that was committed, at the latest
+}
+
+// OfferKey has the members accept the key of another certificate of this node beside the present one. It returns how long it may
+// take still until no member refuses that key; 0: the node may show it, and says so to Renewed.
+//
+// Only a node that has polled the leader within the contact time refuses keys. So once that time is over, every node that could refuse the new key has the record.
+func (r *Replica) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, err error) {
+	o := r.offered.Load()
+	if o == nil || o.key != key || !bytes.Equal(membership.Offered(r.fsm.View(), r.name), key[:]) {
+		if err := r.writeOffer(ctx, key[:]); err != nil {
+			return 0, err
+		}
+		o = &offer{key, r.clock.Boot()}
+		r.offered.Store(o)
+	}
+	return max(0, o.since+r.timing.Contact+drift(r.timing.Contact)-r.clock.Boot()), nil
+}
+
+// Renewed notes that this node shows the certificate whose key it has offered.
+func (r *Replica) Renewed(key [32]byte) { r.id.Renewed(key) }
+
+func (r *Replica) writeOffer(ctx context.Context, key []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timing.Propose)
+	defer cancel()
+	for {
+		if err := r.Confirm(ctx); err != nil {
+			return err
+		}
+		v := r.fsm.View()
+		n, _, _ := membership.Find(v, r.name)
+		switch {
+		case bytes.Equal(membership.Offered(v, r.name), key):
+			return nil
+		case !n.Same(r.id.record()): // the leader notes it soon
+			if !transport.Pause(ctx, rpc.RetryGap) {
+				return rpc.Errorf(rpc.KindCannotConfirm, "the leader has not noted yet how this node is now")
+			}
+			continue
+		}
+		if err := membership.Barred(v, r.name, key); err != nil {
+			return err
+		}
+		if err := knowOffers(v); err != nil {
+			return err
+		}
+		outcome, err := r.propose(ctx, membership.Offer(v, r.name, key, r.LogNow()), true)
+		if err != nil || outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
+			return err
+		}
+	}
+}
+
+// knowOffers refuses while a member runs release 1, which looks at the present key only.
+func knowOffers(v *fsm.View) error {
+	var names []string
+	for _, n := range level.Behind(v, 2) {
+		names = append(names, n.String())
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return rpc.Errorf(rpc.KindRefused, "%s, which would cut off a node that shows a new key. Install this release there, or remove the node; a renewed certificate with the same key is used at once", strings.Join(names, ", "))
+}

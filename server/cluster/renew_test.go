@@ -1,0 +1,130 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// offers gives n a new certificate and waits until it may be shown; it returns the key of the old one.
+func (n *testNode) offers() (old [32]byte) {
+	t := n.c.t
+	t.Helper()
+	old = *n.r.id.key.Load()
+	n.recertify()
+	key := [32]byte(keyHash(t.(*testing.T), n.cert))
+	n.c.until("the members accept the key of "+n.name, func() bool {
+		wait, err := n.r.OfferKey(context.Background(), key)
+		return err == nil && wait == 0
+	})
+	return old
+}
+
+// renews has n show another certificate, as a server does.
+func (n *testNode) renews() (old [32]byte) {
+	old = n.offers()
+	cert, err := n.cert.TLS()
+	if err != nil {
+		n.c.t.Fatal(err)
+	}
+	n.transport.Renew(cert, n.c.ca.Pool())
+	n.r.Renewed(sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo))
+	return old
+}
+
+// Nodes that renew their keys at once, while another is away, are a cluster all the time, and in the end their old keys are refused.
+func TestRenewedKeys(t *testing.T) {
+	for what, away := range map[string]int{"all up": 0, "one away": 1} {
+		t.Run(what, func(t *testing.T) {
+			c := newCluster(t, names(3)...)
+			c.start()
+			leader := c.settled()
+			running := append(c.others(leader)[away:], leader)
+			for _, n := range c.others(leader)[:away] {
+				n.stop()
+			}
+			var old sync.Map
+			var wg sync.WaitGroup
+			for _, n := range running {
+				wg.Go(func() { old.Store(n.name, n.renews()) })
+			}
+			wg.Wait()
+			leader.put("meanwhile")
+			for _, n := range c.others(leader)[:away] {
+				n.start()
+			}
+			c.settled()
+			for _, n := range running {
+				p := peerOf(n, n.r.nodeID)
+				before, _ := old.Load(n.name)
+				for _, other := range c.others(n) {
+					p.KeyHash = before.([32]byte)
+					c.until("the old key is refused", func() bool { return rpc.KindOf(other.r.id.Check(p)) == rpc.KindRefused })
+					p.KeyHash = *n.r.id.key.Load()
+					if err := other.r.id.Check(p); err != nil {
+						t.Error(err)
+					}
+				}
+			}
+		})
+	}
+}
+
+// A node that stops after its key was accepted comes back with the new certificate alone, also when another leads by then.
+func TestStoppedBeforeRenewal(t *testing.T) {
+	c := newCluster(t, names(3)...)
+	c.start()
+	leader := c.settled()
+	leader.offers()
+	leader.kill()
+	c.leader(leader.name)
+	leader.start()
+	c.settled()
+}
+
+// Release 1 looks at the present key only, so nothing is offered while a member runs it.
+func TestOfferBesideRelease1(t *testing.T) {
+	state := fsm.New(fsm.Options{})
+	write := func(index uint64, featureLevel uint32) error {
+		v := state.View()
+		_, revision, _ := membership.Find(v, "node2")
+		n := membership.Node{Schema: 1, Name: "node2", NodeID: "2", Version: "1.0", FeatureLevel: featureLevel}
+		data, err := fsm.EncodeBatch(int64(index), []fsm.Txn{*membership.Replace(v, n, revision, "node.changed", v.LogTime())})
+		if err != nil {
+			t.Fatal(err)
+		}
+		state.Apply(&raft.Log{Index: index, Type: raft.LogCommand, Data: data})
+		return knowOffers(state.View())
+	}
+	if err := write(1, 1); rpc.KindOf(err) != rpc.KindRefused || !strings.Contains(err.Error(), "node2 runs release 1") {
+		t.Error(err)
+	}
+	if err := write(2, 2); err != nil {
+		t.Error(err)
+	}
+}
+
+// A member may have polled the leader just before the offer, so nothing is shown before that is over.
+func TestOfferTakesTheContactTime(t *testing.T) {
+	c := newCluster(t, names(1)...)
+	c.start()
+	n := c.settled()
+	n.opened.sealed.Store(true) // which keeps no certificate from being renewed
+	key := [32]byte{1}
+	wait, err := n.r.OfferKey(context.Background(), key)
+	if full := n.timing.Contact; err != nil || wait < full/2 || wait > full+drift(full) {
+		t.Fatalf("%s, %v", wait, err)
+	}
+	c.pass(wait)
+	if wait, err := n.r.OfferKey(context.Background(), key); err != nil || wait != 0 {
+		t.Errorf("%s, %v", wait, err)
+	}
+}

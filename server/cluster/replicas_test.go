@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/server/cluster/membership"
+	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
+)
+
+// ripe waits until a member has been in contact for so long that it would have been promoted.
+func (c *testCluster) ripe(n *testNode) {
+	c.t.Helper()
+	c.until("it serves, and is stable", func() bool {
+		g := c.leader().r.leadership.Load()
+		if g == nil || n.r.Lease() != nil {
+			return false
+		}
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		m := g.members[n.r.nodeID]
+		return m != nil && m.last-m.since > 2*n.timing.Stable
+	})
+}
+
+// The setting alone says whether a node votes, from the forming of the cluster on.
+func TestReplicaServesWithoutAVote(t *testing.T) {
+	c := newCluster(t, names(4)...)
+	n := c.nodes["node1"] // which would form the cluster
+	n.replica = true
+	c.start()
+	c.ripe(n)
+	if m := memberOf(t, c.leader(), n.name); m.Voter || !m.Replica {
+		t.Fatalf("%+v", m)
+	}
+	n.put("through the replica")
+	_, err := n.r.SetVote(t.Context(), n.name, true)
+	wantKind(t, err, rpc.KindRefused)
+	_, err = n.r.Lead(t.Context(), n.name)
+	wantKind(t, err, rpc.KindRefused)
+	for _, replica := range []bool{false, true} {
+		n.stop()
+		n.replica = replica
+		n.start()
+		c.until("its vote follows its setting", func() bool { return memberOf(t, c.leader(), n.name).Voter != replica })
+	}
+}
+
+// Before the level no record says replica, and a member that asks to be one does not hold the level back.
+func TestReplicasWaitForTheirLevel(t *testing.T) {
+	c, old := between(t)
+	late := c.add("node4")
+	late.replica, late.peers = true, old.peers
+	if _, err := c.leader().r.Allow(t.Context(), late.name); err != nil {
+		t.Fatal(err)
+	}
+	late.start()
+	c.until("it is told why it waits", func() bool {
+		why := late.r.seeking.Load()
+		return why != nil && strings.Contains(*why, "replicas need level 2")
+	})
+	old.stop()
+	old.level, old.replica = 0, true
+	old.start()
+	c.until("the level is taken", func() bool {
+		_, err := c.leader().r.TakeLevel(t.Context())
+		return err == nil
+	})
+	c.ripe(late)
+	c.until("neither votes", func() bool { return len(c.leader().r.raft.Voters()) == 2 })
+}
+
+// A full cluster refuses one more, also when several ask for the last place at once, and takes it when there is room.
+func TestClusterHasALimit(t *testing.T) {
+	c := newCluster(t, names(1)...)
+	c.start()
+	r := c.leader().r
+	absent := func(i int) membership.Node {
+		name := fmt.Sprintf("absent%d", i)
+		if _, err := r.Allow(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+		return membership.Node{Schema: 1, Name: name, NodeID: fmt.Sprintf("%032x", i), FeatureLevel: r.id.cfg.Level}
+	}
+	for i := 1; i < MaxMembers-1; i++ {
+		if err := r.join(t.Context(), absent(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var last, late membership.Node
+	applicants := []membership.Node{absent(MaxMembers), absent(MaxMembers + 1), absent(MaxMembers + 2), absent(MaxMembers + 3)}
+	answers := make([]error, len(applicants))
+	var asking sync.WaitGroup
+	for i, n := range applicants {
+		asking.Go(func() { answers[i] = r.join(t.Context(), n) })
+	}
+	asking.Wait()
+	for i, n := range applicants {
+		if answers[i] == nil && last.Name == "" {
+			last = n
+			continue
+		}
+		late = n
+		wantKind(t, answers[i], rpc.KindRefused)
+		if n, _, _ := membership.Find(r.fsm.View(), n.Name); n.NodeID != "" || !n.Allowed {
+			t.Errorf("the record of one that was refused: %+v", n)
+		}
+	}
+	// As when it is replaced: one incarnation has left Raft's configuration, and the next has not entered.
+	if err := r.raft.RemoveServer(raft.ServerID(last.NodeID), 0, 0).Error(); err != nil {
+		t.Fatal(err)
+	}
+	err := r.join(t.Context(), late)
+	if wantKind(t, err, rpc.KindRefused); !strings.HasSuffix(err.Error(), last.Name) {
+		t.Errorf("who holds the place is not named: %v", err)
+	}
+	if err := r.join(t.Context(), last); err != nil {
+		t.Errorf("a member comes back: %v", err)
+	}
+	if _, err := r.Remove(t.Context(), last.Name); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.join(t.Context(), late); err != nil {
+		t.Errorf("after a removal: %v", err)
+	}
+	// Records that were written late take it a little beyond the limit, and no further.
+	for i := MaxMembers; i < maxServers; i++ {
+		if err := r.enlist(t.Context(), r.leadership.Load(), absent(1000+i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantKind(t, r.enlist(t.Context(), r.leadership.Load(), absent(2000)), rpc.KindRefused)
+	if _, err := fsm.EncodeTxn(r.levelTxn(r.fsm.View(), fsm.FirstLevel+1)); err != nil {
+		t.Errorf("a full cluster cannot take a level: %v", err)
+	}
+}

@@ -1,0 +1,72 @@
+package metrics
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/released"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// whole returns every metric of the product, each with all of its labels.
+func whole(t *testing.T) map[string]*dto.MetricFamily {
+	now := time.Now()
+	m := node(State{Queues: []Queue{{"q", 1, 2, 3}}, Scheduler: []Due{{"RotateKey", 1, time.Hour}}, Keys: []KeyCount{{"RSA_2048", "Enabled", 2}},
+		Audit: Audit{Sinks: []Sink{{"stdout", true, 1, 2, 3, true}}, Head: now, Anchor: now}, Certificates: []Certificate{{"api", now}}, Disks: []Disk{{"data", 1, 2, 3}}, Backup: &ceremony.BackupAnswer{}, Raft: Raft{State: "Leader"}})
+	m.Request(kms.OpEncrypt, "rest", "", time.Millisecond)
+	m.Used(kms.OpEncrypt, kms.SymmetricDefault, "key")
+	m.PendingDeletion("key")
+	m.DoorRefused("rest", kms.CodeNotFound)
+	m.AuditWritten("stdout", time.Millisecond, nil)
+	all := gathered(t, m)
+	maps.DeleteFunc(all, func(name string, _ *dto.MetricFamily) bool { return !strings.HasPrefix(name, "lockstep_") }) // those of Go and of the process are their library's
+	return all
+}
+
+func labelsOf(f *dto.MetricFamily) []string {
+	labels := map[string]bool{}
+	for _, series := range f.GetMetric() {
+		for _, l := range series.GetLabel() {
+			labels[l.GetName()] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(labels))
+}
+
+// TestReleased holds the names, types and labels of the metrics against what release 1 had.
+func TestReleased(t *testing.T) {
+	var lines []string
+	for name, f := range whole(t) {
+		lines = append(lines, fmt.Sprintf("%s: %s", name, strings.ToLower(f.GetType().String())))
+		if labels := labelsOf(f); len(labels) > 0 {
+			lines = append(lines, released.Has(name, labels))
+		}
+	}
+	released.Hold(t, "metrics", lines)
+}
+
+// The tables of docs/metrics.md have a row of each metric.
+func TestPageOfMetrics(t *testing.T) {
+	page, err := os.ReadFile("../../docs/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, f := range whole(t) {
+		var labels []string
+		for _, l := range labelsOf(f) {
+			labels = append(labels, "`"+l+"`")
+		}
+		row := fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
+		if !strings.Contains(string(page), row) {
+			t.Errorf("docs/metrics.md lacks\n%s", row)
+		}
+	}
+}

@@ -1,9 +1,0 @@
-package snapshots
-
-import (
-	"context"
-	"time"
-)
-
-// Look does one round of Run.
-func (s *Schedule) Look(ctx context.Context) { s.look(ctx, time.Now()) }

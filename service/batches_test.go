@@ -1,0 +1,282 @@
+package service_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// batchOn returns the results of a batch, whose items must end with these codes.
+func batchOn(t *testing.T, n *servicetest.Node, who servicetest.Credentials, op *kms.Operation, request any, codes ...kms.Code) []kms.BatchResult {
+	t.Helper()
+	answer, err := n.Do(who, op, request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	results := answer.(*kms.BatchAnswer).Results
+	got := make([]kms.Code, len(results))
+	for i, r := range results {
+		if r.Error != nil {
+			if got[i] = r.Error.Code; r.KeyID != "" || r.Plaintext != nil || r.CiphertextBlob != nil {
+				t.Errorf("item %d failed, and has a result", i)
+			}
+		}
+	}
+	if !slices.Equal(got, codes) {
+		t.Fatalf("the items end with %q, want %q", got, codes)
+	}
+	return results
+}
+
+func textOfRecord(v any) string {
+	text, _ := json.Marshal(v)
+	return string(text)
+}
+
+func TestBatchItemsAreDecidedByTheirContexts(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	shop := w.hire(t, "shop", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*",
+		"Condition":{"StringEquals":{"kms:EncryptionContext:tenant":"a","kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}}]}`)
+	a, b := map[string]string{"tenant": "a"}, map[string]string{"tenant": "b"}
+	item := func(text string, context map[string]string) kms.EncryptItem {
+		return kms.EncryptItem{Plaintext: []byte(text), EncryptionContext: context}
+	}
+	before := w.Recorded()
+	made := batchOn(t, w.Node, shop, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
+		item("one", a), item("two", b), item("", a), item("four", a), item("five", map[string]string{"k": strings.Repeat("v", 9000)}),
+	}}, "", kms.CodeAccessDenied, kms.CodeValidation, "", kms.CodeValidation)
+	records := w.Records()[before:]
+	shown := `{"contexts":[{"encryptionContext":{"tenant":"a"},"items":2},` +
+		`{"encryptionContext":{"tenant":"a"},"errors":{"validation":1},"items":1},{"errors":{"validation":1},"items":1}],"failed":2,"items":4,"keyId":"` + key + `"}`
+	if len(records) != 2 || records[1]["errorCode"] != "access_denied" || textOfRecord(records[0]["requestParameters"]) != shown || records[0]["eventName"] != "Encrypt" {
+		t.Errorf("records: %s", textOfRecord(records))
+	}
+	if last := textOfRecord(w.must(t, w.alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: key})); !strings.Contains(last, records[0]["eventID"].(string)) {
+		t.Errorf("the last use is not the batch: %s", last)
+	}
+	opened := batchOn(t, w.Node, shop, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{
+		{CiphertextBlob: made[3].CiphertextBlob, EncryptionContext: a},
+		{CiphertextBlob: w.encrypt(t, w.alice, key, "theirs", b), EncryptionContext: b},
+		{CiphertextBlob: changed(made[0].CiphertextBlob, 60), EncryptionContext: a},
+		{CiphertextBlob: w.encrypt(t, w.alice, key, "single", a), EncryptionContext: a},
+	}}, "", kms.CodeAccessDenied, kms.CodeInvalidCiphertext, "")
+	if string(opened[0].Plaintext) != "four" || string(opened[3].Plaintext) != "single" {
+		t.Error("the plaintexts came back changed")
+	}
+	for _, n := range []int{0, 501} {
+		_, err := w.Do(shop, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: make([]kms.EncryptItem, n)})
+		want(t, fmt.Sprint(n, " items"), err, kms.CodeValidation)
+	}
+}
+
+// A decision stands for other contexts only if nothing in it asked for the context, by whatever way.
+func TestBatchLendsNoDecisionThatSawTheContext(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	good, bad := map[string]string{"tenant": "000"}, map[string]string{"tenant": "111", "more": "m"}
+	const use = `"Action":["kms:Encrypt","kms:Decrypt","kms:GenerateDataKey"],"Resource":"*"`
+	denied := func(condition string) string {
+		return `{"Effect":"Allow",` + use + `},{"Effect":"Deny",` + use + `,"Condition":` + condition + `}`
+	}
+	for name, statements := range map[string]string{
+		"value":    denied(`{"StringEquals":{"kms:EncryptionContext:tenant":"111"}}`),
+		"absence":  denied(`{"Null":{"kms:EncryptionContext:more":"false"}}`),
+		"names":    denied(`{"ForAnyValue:StringEquals":{"kms:EncryptionContextKeys":"more"}}`),
+		"variable": denied(`{"StringLike":{"aws:username":"*-${kms:EncryptionContext:tenant}"}}`),
+		"grant":    `{"Effect":"Allow","Action":"kms:ListKeys","Resource":"*"}`,
+	} {
+		user := w.hire(t, name+"-111", kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[`+statements+`]}`))
+		if name == "grant" {
+			w.must(t, w.alice, kms.OpCreateGrant, &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: iamARN(aliceID, "user/grant-111"),
+				Operations: []kms.GrantOperation{"Encrypt", "Decrypt", "GenerateDataKey"}, Constraints: &kms.GrantConstraints{EncryptionContextSubset: good}})
+		}
+		t.Run(name, func(t *testing.T) {
+			batchOn(t, w.Node, user, kms.OpEncrypt, &kms.EncryptBatchRequest{KeyID: key, Items: []kms.EncryptItem{
+				{Plaintext: []byte("p"), EncryptionContext: good}, {Plaintext: []byte("p"), EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+			batchOn(t, w.Node, user, kms.OpGenerateDataKey, &kms.GenerateDataKeyBatchRequest{KeyID: key, Items: []kms.DataKeyItem{
+				{KeySpec: "AES_256", EncryptionContext: good}, {KeySpec: "AES_256", EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+			batchOn(t, w.Node, user, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{
+				{CiphertextBlob: w.encrypt(t, w.alice, key, "p", good), EncryptionContext: good},
+				{CiphertextBlob: w.encrypt(t, w.alice, key, "p", bad), EncryptionContext: bad}}}, "", kms.CodeAccessDenied)
+		})
+	}
+}
+
+func TestBatchHasARecordForEachKey(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	keys, foreign := []string{w.CreateKey(w.alice), w.CreateKey(w.alice), w.CreateKey(w.alice)}, w.CreateKey(w.bob)
+	var q kms.DecryptBatchRequest
+	for _, key := range keys {
+		q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.alice, key, "p", nil)})
+	}
+	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.bob, foreign, "p", nil)}, kms.DecryptItem{CiphertextBlob: []byte("nonsense")})
+	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: keys[2]})
+	before := w.Recorded()
+	batchOn(t, w.Node, w.alice, kms.OpDecrypt, &q, "", "", kms.CodeKeyDisabled, kms.CodeAccessDenied, kms.CodeInvalidCiphertext)
+	records := w.Records()[before:]
+	if all := textOfRecord(records); len(records) != 4 || strings.Contains(all, foreign) || strings.Count(all, "keyUnknown") != 2 {
+		t.Fatal(all)
+	}
+	for i, key := range keys {
+		if !strings.Contains(textOfRecord(records[i]["resources"]), key) || (records[i]["errorCode"] != nil) != (i == 2) {
+			t.Errorf("record %d: %v", i, records[i])
+		}
+	}
+}
+
+// Long contexts push no other out of the trail.
+func TestBatchRecordsEveryContext(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.alice)}
+	for i := range 500 {
+		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"row": strings.Repeat("\x7f", 4*i) + "end of a row"}})
+	}
+	batchOn(t, w.Node, w.alice, kms.OpEncrypt, &q, make([]kms.Code, 500)...)
+	if n := bytes.Count(w.Lines(), []byte("end of a row")); n != 500 {
+		t.Errorf("the trail has %d whole contexts", n)
+	}
+}
+
+func TestBatchOnANodeThatIsBehind(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.encrypt(t, w.alice, w.CreateKey(w.alice), "old", nil)}}}
+	n := w.behind(t)
+	q.Items = append(q.Items, kms.DecryptItem{CiphertextBlob: w.encrypt(t, w.alice, w.CreateKey(w.alice), "new", nil)})
+	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "no leader") }})
+	batchOn(t, n, w.alice, kms.OpDecrypt, &q, "", kms.CodeCannotConfirm)
+	_, err := n.Do(w.hire(t, "late", ""), kms.OpDecrypt, &q)
+	want(t, "a caller whom the node does not know yet", err, kms.CodeCannotConfirm)
+	n.Break(servicetest.Faults{})
+	results := batchOn(t, n, w.alice, kms.OpDecrypt, &q, "", "")
+	if gate.WipeAnswer(&kms.BatchAnswer{Results: results}); !bytes.Equal(results[1].Plaintext, make([]byte, 3)) {
+		t.Error("an answer that is withheld keeps its plaintexts")
+	}
+	n.Break(servicetest.Faults{Lease: func() error { return kms.Errorf(kms.CodeNoLease, "over") }})
+	_, err = n.Do(w.alice, kms.OpDecrypt, &q)
+	want(t, "without a lease", err, kms.CodeNoLease)
+	n.Break(servicetest.Faults{Audit: func([]byte) error { return errors.New("full") }})
+	_, err = n.Do(w.alice, kms.OpDecrypt, &q)
+	want(t, "without a record", err, kms.CodeAuditBlocked)
+}
+
+// A revocation that arrives while a batch waits in vain for the leader counts for all its items.
+func TestBatchSeesWhatCameWhileItWaited(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	ciphertext := w.encrypt(t, w.alice, key, "p", nil)
+	n := w.behind(t)
+	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	n.Break(servicetest.Faults{Confirm: func() error {
+		return cmp.Or(n.CatchUp(t.Context()), error(kms.Errorf(kms.CodeCannotConfirm, "no leader")))
+	}})
+	batchOn(t, n, w.alice, kms.OpDecrypt, &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: ciphertext}, {CiphertextBlob: changed(ciphertext, 60)}}},
+		kms.CodeCannotConfirm, kms.CodeCannotConfirm)
+}
+
+// leaving is the context of a caller who goes away after it was asked for so many times.
+type leaving struct {
+	context.Context
+	stays int
+}
+
+func (l *leaving) Err() error {
+	if l.stays--; l.stays < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestBatchThatEndsHalfwayServesNothing(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.alice)}
+	for i := range 20 {
+		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"row": fmt.Sprint(i)}})
+	}
+	_, err := w.Service.Do(&leaving{t.Context(), 10}, servicetest.Call(w.alice, kms.OpEncrypt, &q))
+	want(t, "a caller who went away", err, kms.CodeUnavailable)
+	records := w.Records()
+	if shown := records[len(records)-1]["requestParameters"].(map[string]any); shown["failed"] != shown["items"] || len(shown["contexts"].([]any)) < 2 {
+		t.Errorf("recorded: %v", shown)
+	}
+}
+
+func TestBatchHasABudgetForItsDecisions(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q, dora := kms.EncryptBatchRequest{KeyID: w.CreateKey(w.alice)}, w.hire(t, "dora", "")
+	w.burden(t, "dora", fullPolicy(hostileValue))
+	for i := range 6 {
+		q.Items = append(q.Items, kms.EncryptItem{Plaintext: []byte("p"), EncryptionContext: map[string]string{"x": longContext["x"][i:], "d": longContext["d"]}})
+	}
+	results := batchOn(t, w.Node, dora, kms.OpEncrypt, &q, slices.Repeat([]kms.Code{kms.CodeLimitExceeded}, 6)...)
+	if last := results[5].Error.Message; !strings.Contains(last, "in one batch") {
+		t.Errorf("the last item was still decided: %s", last)
+	}
+}
+
+func TestBatchOfDataKeys(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	q := kms.GenerateDataKeyBatchRequest{KeyID: w.CreateKey(w.alice), Items: []kms.DataKeyItem{
+		{}, {KeySpec: kms.DataKeyAES128}, {NumberOfBytes: ptr(7)}, {NumberOfBytes: ptr(-1)}, {KeySpec: "DES"}, {KeySpec: kms.DataKeyAES128, NumberOfBytes: ptr(7)}}}
+	results := batchOn(t, w.Node, w.alice, kms.OpGenerateDataKey, &q, "", "", "", kms.CodeValidation, kms.CodeValidation, kms.CodeValidation)
+	for i, length := range []int{32, 16, 7} {
+		if w.decrypts(t, results[i].CiphertextBlob, string(results[i].Plaintext)); len(results[i].Plaintext) != length {
+			t.Errorf("data key %d has %d bytes", i, len(results[i].Plaintext))
+		}
+	}
+	blind := w.hire(t, "blind", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:GenerateDataKeyWithoutPlaintext","Resource":"*"}]}`)
+	q.Items = q.Items[:1]
+	batchOn(t, w.Node, blind, kms.OpGenerateDataKey, &q, kms.CodeAccessDenied)
+	q.WithoutPlaintext = true
+	if r := batchOn(t, w.Node, blind, kms.OpGenerateDataKey, &q, "")[0]; r.Plaintext != nil || r.CiphertextBlob == nil {
+		t.Error("a data key without its plaintext has one, or no ciphertext")
+	}
+}
+
+// asRouteTakes returns a request as it is, or for the route of a batch as its first item, before one that fails.
+func asRouteTakes(rt wire.Route, request any) any {
+	if rt.Request == rt.Operation.RequestType() {
+		return request
+	}
+	switch q := request.(type) {
+	case *kms.EncryptRequest:
+		return &kms.EncryptBatchRequest{KeyID: q.KeyID, Items: []kms.EncryptItem{{Plaintext: q.Plaintext}, {Plaintext: make([]byte, 5000)}}}
+	case *kms.DecryptRequest:
+		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
+	case *kms.GenerateDataKeyRequest:
+		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: ptr(5000)}}}
+	}
+	return nil
+}
+
+// meanwhile is a context that does something when it is asked whether it has ended, as a batch does before it waits for its turn.
+type meanwhile struct {
+	context.Context
+	do func()
+}
+
+func (m meanwhile) Err() error { m.do(); return nil }
+
+func TestRevocationReachesWhoWaitsForATurn(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.alice)
+	q := &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: w.encrypt(t, w.alice, key, "p", nil)}}}
+	n := w.behind(t)
+	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	result, err := n.Service.Do(meanwhile{t.Context(), func() { _ = n.CatchUp(t.Context()) }}, servicetest.Call(w.alice, kms.OpDecrypt, q))
+	want(t, "the batch", err, "")
+	if e := result.Answer.(*kms.BatchAnswer).Results[0].Error; e == nil || e.Code != kms.CodeKeyDisabled {
+		t.Errorf("the item: %v", e)
+	}
+}

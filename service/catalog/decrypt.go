@@ -1,0 +1,42 @@
+package catalog
+
+import (
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/material"
+)
+
+// Decrypt calls open with each material of a key version until one decrypts, and returns that one. A version has
+// several materials when two histories of the cluster each rotated the key and were merged. Trying them is safe, since
+// a ciphertext commits to its material. The error is ErrNotFound if the key has no such version.
+func (v *View) Decrypt(k *Key, version uint32, open func(*material.Key) ([]byte, error)) ([]byte, kms.Material, error) {
+	var plaintext []byte
+	var opened *material.Key
+	err := ErrNotFound
+	own, has := k.MaterialVersion(version)
+	if has {
+		if opened, err = v.Material(k, version); err == nil {
+			plaintext, err = open(opened)
+		}
+	}
+	for i := 0; i < len(k.Merged) && (err == ErrNotFound || kms.CodeOf(err) == kms.CodeInvalidCiphertext); i++ {
+		m := k.Merged[i]
+		if m.Version != version || m.Missing || m.Expires > 0 && v.LogTime() >= m.Expires {
+			continue
+		}
+		if opened, err = v.mergedMaterial(k, m); err != nil {
+			break
+		}
+		if plaintext, err = open(opened); err == nil {
+			return plaintext, m, nil
+		}
+	}
+	return plaintext, own, err
+}
+
+// mergedMaterial is Material for one of k.Merged.
+func (v *View) mergedMaterial(k *Key, m kms.Material) (*material.Key, error) {
+	if one := k.handles.find(m.Version, m.ID); one != nil && one.err == nil {
+		return one.material, nil
+	}
+	return v.session.openMaterial(v.state, k, m, m.ID)
+}

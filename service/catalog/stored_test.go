@@ -1,0 +1,95 @@
+package catalog
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/seal"
+)
+
+// fieldsOf lists the fields of what is stored, of a type and of those in it, each with its key.
+func fieldsOf(t reflect.Type, all map[string]bool) {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice:
+		fieldsOf(t.Elem(), all)
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if f := t.Field(i); f.IsExported() {
+				key, _, _ := strings.Cut(f.Tag.Get("cbor"), ",")
+				all[t.String()+"."+f.Name+" "+key] = true
+				fieldsOf(f.Type, all)
+			}
+		}
+	}
+}
+
+// A node refuses a record, token or seal configuration with a field that it does not know, and cannot use a key spec or
+// heed a setting that it does not know. testdata has what each release knows; anything else needs a higher level.
+func TestWhatIsStoredHasALevel(t *testing.T) {
+	for release := uint32(1); release <= 2; release++ {
+		t.Run(fmt.Sprint("release", release), func(t *testing.T) { storedSince(t, release) })
+	}
+}
+
+// storedSince compares what is stored today with what a release knows.
+func storedSince(t *testing.T, release uint32) {
+	later := func(has func(*level.Feature) bool) bool {
+		return slices.ContainsFunc(level.Table, func(f *level.Feature) bool { return f.Level > release && has(f) })
+	}
+	now := map[string]bool{}
+	for _, kind := range fsm.Kinds() {
+		added := later(func(f *level.Feature) bool { return slices.Contains(f.Records, kind) })
+		if body, ok := newBody(kind); ok && !added {
+			fieldsOf(reflect.TypeOf(body), now)
+		}
+	}
+	fieldsOf(reflect.TypeFor[auth.Session](), now)
+	fieldsOf(reflect.TypeFor[seal.Config](), now)
+	for _, spec := range kms.KeySpecs {
+		if _, served := spec.Spec(); served {
+			now["key spec "+string(spec)] = true
+		}
+	}
+	for name := range kms.Settings {
+		now["setting "+name] = true
+	}
+	file := fmt.Sprintf("testdata/release%d.txt", release)
+	if os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(release) {
+		lines := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"
+		if err := os.WriteFile(file, []byte(lines), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	then := strings.Split(strings.TrimSpace(string(text)), "\n")
+	for _, known := range then {
+		if !now[known] {
+			t.Errorf("data of release %d has %s, which is gone or has another key", release, known)
+		}
+	}
+	for stored := range now {
+		name := stored
+		if !strings.HasPrefix(name, "key spec ") && !strings.HasPrefix(name, "setting ") {
+			name, _, _ = strings.Cut(stored, " ")
+		}
+		leveled := later(func(f *level.Feature) bool {
+			return slices.Contains(slices.Concat(f.Fields, f.Values), name)
+		})
+		if leveled == slices.Contains(then, stored) {
+			t.Errorf("release %d does not know %q: name it among the Fields or Values of a feature of a higher level "+
+				"in level/table.go, and write it only after View.Allow", release, name)
+		}
+	}
+}

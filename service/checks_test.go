@@ -1,0 +1,280 @@
+package service_test
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+const aKey = "00000000-0000-4000-8000-000000000001"
+
+// particular are values that mean something to the members of a name.
+var particular = map[string][]string{
+	"KeyID":               {"alias/a", "arn:aws:kms:" + firstRegion + ":" + aliceID + ":alias/a", "arn:aws-cn:kms:" + firstRegion + ":" + aliceID + ":key/" + aKey, "arn:aws:kms:mars-1:" + aliceID + ":key/" + aKey},
+	"TargetKeyID":         {"alias/b"},
+	"AliasName":           {"alias/aws/x", "alias/"},
+	"KeySpec":             {"SM2", "RSA_2048"},
+	"KeyUsage":            {"SIGN_VERIFY"},
+	"KeyPairSpec":         {"SM2"},
+	"Origin":              {"EXTERNAL", "AWS_CLOUDHSM"},
+	"CustomKeyStoreID":    {"cks-1"},
+	"XksKeyID":            {"key-1"},
+	"EncryptionAlgorithm": {"RSAES_OAEP_SHA_256"},
+	"WrappingAlgorithm":   {"RSAES_PKCS1_V1_5"},
+	"WrappingKeySpec":     {"SM2"},
+	"ExpirationModel":     {"KEY_MATERIAL_DOES_NOT_EXPIRE"},
+	"ImportType":          {"NEW_KEY_MATERIAL"},
+	"Policy":              {"{}"},
+	"PolicyDocument":      {"{}"},
+	"PolicyARN":           {"arn:aws:iam::" + bobID + ":policy/p"},
+	"PermissionsBoundary": {"arn:aws:iam::" + bobID + ":policy/p"},
+	"RoleARN":             {"arn:aws:iam::" + aliceID + ":user/u"},
+	"RetiringPrincipal":   {"arn:aws-cn:iam::" + aliceID + ":root"},
+	"Name":                {kms.RootName},
+	"Path":                {"/", "//"},
+	"StartTime":           {"2030-01-02T03:04:05Z"},
+}
+
+// choice is a value that a member is given, with words for it.
+type choice struct {
+	words string
+	reflect.Value
+}
+
+// valuesOf are values that a member might not be right with, made from one that it is right with.
+func valuesOf(name string, right reflect.Value) (all []choice) {
+	add := func(words string, v any) { all = append(all, choice{words, reflect.ValueOf(v).Convert(right.Type())}) }
+	const odd = "é*?"
+	long := strings.Repeat("a", 150_000)
+	switch right.Kind() {
+	case reflect.Bool:
+		add("true", true)
+	case reflect.Int:
+		for _, n := range []int{-1, 0, 1, 99, 1 << 30} {
+			add(strconv.Itoa(n), n)
+		}
+	case reflect.String:
+		add("empty", "")
+		add("long", right.String()+long)
+		add("odd", right.String()+odd)
+		for _, s := range particular[name] {
+			add(strconv.Quote(s), s)
+		}
+		if right.String() != "" {
+			add("right", right.Interface())
+		}
+	case reflect.Map:
+		if right.Type() == reflect.TypeFor[kms.Recipient]() {
+			add("given", kms.Recipient{"a": 1})
+			break
+		}
+		of := right.Type().Elem()
+		one := func(words, key string, texts ...string) {
+			m := reflect.MakeMap(right.Type())
+			v := reflect.ValueOf(texts)
+			if of.Kind() == reflect.String {
+				v = reflect.ValueOf(texts[0])
+			}
+			m.SetMapIndex(reflect.ValueOf(key), v)
+			all = append(all, choice{words, m})
+		}
+		one("{:v}", "", "v")
+		one("{long:v}", long, "v")
+		one("{odd:v}", odd, "v")
+		one("{k:long}", "k", long)
+		one("{k:odd}", "k", odd)
+		one("{aws:a:v}", "aws:a", "v")
+		one("{k:v}", "k", "v")
+		add("empty", reflect.Zero(right.Type()).Interface())
+		many, cases := reflect.MakeMap(right.Type()), reflect.MakeMap(right.Type())
+		for i := range 2000 {
+			many.SetMapIndex(reflect.ValueOf(strconv.Itoa(i)), reflect.Zero(of))
+		}
+		cases.SetMapIndex(reflect.ValueOf("a"), reflect.Zero(of))
+		cases.SetMapIndex(reflect.ValueOf("A"), reflect.Zero(of))
+		all = append(all, choice{"many", many}, choice{"{a:,A:}", cases})
+	case reflect.Pointer:
+		add("nil", reflect.Zero(right.Type()).Interface())
+		if right.Type() == reflect.TypeFor[*time.Time]() {
+			add("right", right.Interface())
+			break
+		}
+		of := reflect.New(right.Type().Elem())
+		if !right.IsNil() {
+			of = right
+		}
+		for _, one := range valuesOf(name, of.Elem()) {
+			p := reflect.New(of.Type().Elem())
+			p.Elem().Set(one.Value)
+			all = append(all, choice{one.words, p})
+		}
+	case reflect.Slice:
+		add("empty", reflect.Zero(right.Type()).Interface())
+		if right.Type().Elem().Kind() == reflect.Uint8 {
+			add("long", []byte(long))
+			break
+		}
+		of := reflect.New(right.Type().Elem()).Elem()
+		if right.Len() > 0 {
+			of = right.Index(0)
+		}
+		many := reflect.MakeSlice(right.Type(), 2000, 2000)
+		for i := range many.Len() {
+			many.Index(i).Set(of)
+		}
+		all = append(all, choice{"many", many})
+		for _, one := range valuesOf(name, of) {
+			all = append(all, choice{"[" + one.words + "]", reflect.Append(reflect.Zero(right.Type()), one.Value)})
+		}
+	case reflect.Struct:
+		for i := range right.NumField() {
+			for _, one := range valuesOf(right.Type().Field(i).Name, right.Field(i)) {
+				changed := reflect.New(right.Type()).Elem()
+				changed.Set(right)
+				changed.Field(i).Set(one.Value)
+				all = append(all, choice{right.Type().Field(i).Name + " " + one.words, changed})
+			}
+		}
+	default:
+		panic(name + ": no values for " + right.Type().String())
+	}
+	return all
+}
+
+// member is one with a value, and what a request is refused with that has it: "" when it is right.
+type member struct {
+	field   int
+	words   string
+	value   reflect.Value
+	refusal string
+}
+
+// What each operation refuses in a request stands in testdata/refusals.txt: what is wrong with one member, in the order in
+// which it is told when several are wrong, and, further in, what is told of two members together only.
+func TestRefusalsOfRequests(t *testing.T) {
+	w := newWorld(t, servicetest.Options{Regions: twoRegions.Regions})
+	all := requests(aKey, "alias/a", w.encrypt(t, w.alice, w.CreateKey(w.alice), "p", nil))
+	w.CheckOnly()
+	var text strings.Builder
+	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+		right := rightOf(t, all, op)
+		mend(right)
+		who := w.alice
+		if op.Resource == kms.ResourceCluster {
+			who = w.Root
+		}
+		ask := func(some ...*member) string {
+			q := reflect.New(op.RequestType())
+			q.Elem().Set(reflect.ValueOf(right).Elem())
+			for _, one := range some {
+				q.Elem().Field(one.field).Set(one.value)
+			}
+			if _, err := w.Do(who, op, q.Interface()); kms.CodeOf(err) != kms.CodeDryRun {
+				return runs.ReplaceAllString(err.Error(), "aa...")
+			}
+			return ""
+		}
+		if refusal := ask(); refusal != "" {
+			t.Errorf("%s: a right request is refused: %s", op.Name, refusal)
+		}
+		var members []*member
+		fields := reflect.VisibleFields(op.RequestType())
+		slices.SortFunc(fields, func(a, b reflect.StructField) int { return strings.Compare(a.Name, b.Name) })
+		for _, field := range fields {
+			q := reflect.New(op.RequestType()).Elem()
+			q.Set(reflect.ValueOf(right).Elem())
+			give(q, field)
+			first := len(members)
+			for _, v := range valuesOf(field.Name, q.FieldByIndex(field.Index)) {
+				one := &member{field: field.Index[0], words: field.Name + " " + v.words, value: v.Value}
+				one.refusal = ask(one)
+				if like := slices.IndexFunc(members[first:], func(o *member) bool { return one.refusal != "" && o.refusal == one.refusal }); like >= 0 {
+					members[first+like].words += ", " + v.words
+				} else {
+					members = append(members, one)
+				}
+			}
+		}
+		fmt.Fprintln(&text, op.Name)
+		describe(&text, members, func(a, b *member) string { return ask(a, b) })
+	}
+	servicetest.Golden(t, "testdata/refusals.txt", text.String())
+}
+
+// runs are what makes a value long.
+var runs = regexp.MustCompile(`a{20,}(\.\.\.)?`)
+
+// describe writes what an operation refuses.
+func describe(text *strings.Builder, members []*member, ask func(a, b *member) string) {
+	both := map[[2]*member]string{}
+	for i, b := range members {
+		for _, a := range members[:i] {
+			if a.field != b.field {
+				refusal := ask(a, b)
+				both[[2]*member{a, b}], both[[2]*member{b, a}] = refusal, refusal
+			}
+		}
+	}
+	wrong := slices.DeleteFunc(slices.Clone(members), func(one *member) bool { return one.refusal == "" })
+	rank := map[*member]int{}
+	for len(wrong) > 0 { // next is what is told before all others
+		next := max(0, slices.IndexFunc(wrong, func(a *member) bool {
+			return !slices.ContainsFunc(wrong, func(b *member) bool { return a.refusal != b.refusal && both[[2]*member{a, b}] == b.refusal })
+		}))
+		fmt.Fprintf(text, "  %s: %s\n", wrong[next].words, wrong[next].refusal)
+		rank[wrong[next]] = len(rank)
+		wrong = slices.Delete(wrong, next, next+1)
+	}
+	seen := map[string]bool{}
+	for i, b := range members {
+		for _, a := range members[:i] {
+			refusal, told := both[[2]*member{a, b}], a.refusal
+			if told == "" || b.refusal != "" && rank[b] < rank[a] {
+				told = b.refusal
+			}
+			// Of those that are alike the first stands for all.
+			if like := fmt.Sprint(a.field, b.field, refusal, a.refusal == "", b.refusal == ""); a.field != b.field && refusal != told && !seen[like] {
+				seen[like] = true
+				fmt.Fprintf(text, "    %s with %s: %s\n", a.words, b.words, cmp.Or(refusal, "right"))
+			}
+		}
+	}
+}
+
+func TestEveryOperationIsBound(t *testing.T) {
+	s := newWorld(t, servicetest.Options{}).Service
+	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+		if s.Uses[op] == nil {
+			t.Errorf("%s does nothing yet: bind it in the package of its subject, such as service/keys", op.Name)
+		}
+	}
+}
+
+// The order of the fields of a change stands in testdata/changes.txt. A change that is sent again to a node of another release is
+// known by its fields in their order: none moves, and new ones come last, with the tag `since`.
+func TestFieldsOfChangesKeepTheirOrder(t *testing.T) {
+	s := newWorld(t, servicetest.Options{}).Service
+	var text strings.Builder
+	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
+		if u := s.Uses[op]; u != nil && u.Change != nil {
+			fmt.Fprint(&text, op.Name, ":")
+			for _, field := range reflect.VisibleFields(op.RequestType()) {
+				fmt.Fprint(&text, " ", field.Name)
+				if since := field.Tag.Get("since"); since != "" {
+					fmt.Fprintf(&text, "(%s)", since)
+				}
+			}
+			fmt.Fprintln(&text)
+		}
+	}
+	servicetest.Golden(t, "testdata/changes.txt", text.String())
+}

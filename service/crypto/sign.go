@@ -1,0 +1,173 @@
+package crypto
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/keys"
+	"github.com/lockstep-kms/lockstep/service/material"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+func signUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpSign] = gate.Reading(nil, sign, gate.Asks(ofSign))
+	all[kms.OpVerify] = gate.Reading(nil, verify, gate.Asks(ofVerify))
+	all[kms.OpGenerateMac] = gate.Reading(nil, generateMac, gate.Has("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpVerifyMac] = gate.Reading(nil, verifyMac, gate.Has("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpGetPublicKey] = gate.Reading(nil, getPublicKey)
+	all[kms.OpDeriveSharedSecret] = gate.Reading(nil, deriveSharedSecret,
+		gate.Has("kms:keyagreementalgorithm", func(q *kms.DeriveSharedSecretRequest) string { return string(q.KeyAgreementAlgorithm) }))
+	all[kms.OpEncapsulate] = gate.Reading(nil, encapsulate)
+	all[kms.OpDecapsulate] = gate.Reading(nil, decapsulate)
+}
+
+// The condition keys of each.
+
+func ofSign(_ *gate.Facts, q *kms.SignRequest, name string) (policy.Values, bool) {
+	return ofSigning(name, q.SigningAlgorithm, q.MessageType)
+}
+
+func ofVerify(_ *gate.Facts, q *kms.VerifyRequest, name string) (policy.Values, bool) {
+	return ofSigning(name, q.SigningAlgorithm, q.MessageType)
+}
+
+func ofSigning(name string, a kms.SigningAlgorithm, m kms.MessageType) (policy.Values, bool) {
+	switch name {
+	case "kms:signingalgorithm":
+		return gate.One(string(a))
+	case "kms:messagetype":
+		return gate.One(string(messageType(m)))
+	}
+	return policy.Values{}, false
+}
+
+func messageType(t kms.MessageType) kms.MessageType { return cmp.Or(t, kms.MessageRaw) }
+
+// subject returns the ready key of an operation that works with one key and no context.
+func subject(r *gate.Request) (*catalog.Key, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	return k, ready(r, k)
+}
+
+// compute does a computation with the material of the request's key, which must have the algorithm; a dry run
+// ends with its success.
+func compute[A ~string](r *gate.Request, a A, has func(*kms.Spec) []A, do func(*catalog.Key, *material.Key) (any, error)) (any, error) {
+	k, err := subject(r)
+	if err != nil {
+		return nil, err
+	}
+	if spec, known := k.Spec.Spec(); !known || !slices.Contains(has(spec), a) {
+		return nil, incompatible(a, k.Spec)
+	}
+	m, err := current(r, k)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := do(k, m)
+	if err == nil && r.DryRun {
+		gate.WipeAnswer(answer)
+		err = gate.ErrDryRun()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return answer, nil
+}
+
+// The algorithms of a spec, by what they are for.
+func signing(s *kms.Spec) []kms.SigningAlgorithm             { return s.Signing }
+func macs(s *kms.Spec) []kms.MacAlgorithm                    { return s.Mac }
+func agreement(s *kms.Spec) []kms.KeyAgreementAlgorithm      { return s.Agreement }
+func encapsulation(s *kms.Spec) []kms.EncapsulationAlgorithm { return s.Encapsulation }
+
+func takeMessageType(r *gate.Request, m *validate.Member, v reflect.Value) error {
+	t := string(messageType(kms.MessageType(v.String())))
+	r.Note(m.Name, kms.Printable(t))
+	return m.Shape.Refuse(m.Name, t)
+}
+
+func sign(r *gate.Request, q *kms.SignRequest) (any, error) {
+	return compute(r, q.SigningAlgorithm, signing, func(k *catalog.Key, m *material.Key) (any, error) {
+		signature, err := m.Sign(q.SigningAlgorithm, messageType(q.MessageType), q.Message)
+		if err == nil && q.SignatureFormat == kms.SignatureRaw {
+			signature, err = material.RawSignature(k.Spec, signature)
+		}
+		return &kms.SignAnswer{KeyID: k.ARN, Signature: signature, SigningAlgorithm: q.SigningAlgorithm}, err
+	})
+}
+
+func verify(r *gate.Request, q *kms.VerifyRequest) (any, error) {
+	return compute(r, q.SigningAlgorithm, signing, func(k *catalog.Key, m *material.Key) (any, error) {
+		signature := q.Signature
+		if q.SignatureFormat == kms.SignatureRaw {
+			signature = material.DERSignature(k.Spec, signature)
+		}
+		err := m.Verify(q.SigningAlgorithm, messageType(q.MessageType), q.Message, signature)
+		return &kms.VerifyAnswer{KeyID: k.ARN, SignatureValid: err == nil, SigningAlgorithm: q.SigningAlgorithm}, err
+	})
+}
+
+func generateMac(r *gate.Request, q *kms.GenerateMacRequest) (any, error) {
+	return compute(r, q.MacAlgorithm, macs, func(k *catalog.Key, m *material.Key) (any, error) {
+		mac, err := m.Mac(q.MacAlgorithm, q.Message)
+		return &kms.GenerateMacAnswer{KeyID: k.ARN, Mac: mac, MacAlgorithm: q.MacAlgorithm}, err
+	})
+}
+
+func verifyMac(r *gate.Request, q *kms.VerifyMacRequest) (any, error) {
+	return compute(r, q.MacAlgorithm, macs, func(k *catalog.Key, m *material.Key) (any, error) {
+		err := m.VerifyMac(q.MacAlgorithm, q.Message, q.Mac)
+		return &kms.VerifyMacAnswer{KeyID: k.ARN, MacValid: err == nil, MacAlgorithm: q.MacAlgorithm}, err
+	})
+}
+
+func getPublicKey(r *gate.Request, _ *kms.GetPublicKeyRequest) (any, error) {
+	k, err := subject(r)
+	if err != nil {
+		return nil, err
+	}
+	if spec, known := k.Spec.Spec(); !known || !spec.Asymmetric {
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s key spec is %s which is not valid for GetPublicKey.", k.ARN, k.Spec)
+	}
+	m, err := current(r, k)
+	if err != nil {
+		return nil, err
+	}
+	public, err := m.PublicKey()
+	if err != nil {
+		return nil, err
+	}
+	d := keys.Metadata(r, &k.Key).Key
+	return &kms.GetPublicKeyAnswer{KeyID: k.ARN, PublicKey: public, KeySpec: k.Spec, KeyUsage: k.Usage,
+		EncryptionAlgorithms: d.EncryptionAlgorithms, SigningAlgorithms: d.SigningAlgorithms,
+		KeyAgreementAlgorithms: d.KeyAgreementAlgorithms, EncapsulationAlgorithms: d.EncapsulationAlgorithms}, nil
+}
+
+func deriveSharedSecret(r *gate.Request, q *kms.DeriveSharedSecretRequest) (any, error) {
+	return compute(r, q.KeyAgreementAlgorithm, agreement, func(k *catalog.Key, m *material.Key) (any, error) {
+		shared, err := m.SharedSecret(q.PublicKey)
+		return &kms.DeriveSharedSecretAnswer{KeyID: k.ARN, SharedSecret: shared, KeyAgreementAlgorithm: q.KeyAgreementAlgorithm, KeyOrigin: k.Origin}, err
+	})
+}
+
+func encapsulate(r *gate.Request, q *kms.EncapsulateRequest) (any, error) {
+	return compute(r, q.EncapsulationAlgorithm, encapsulation, func(k *catalog.Key, m *material.Key) (any, error) {
+		shared, ciphertext, err := m.Encapsulate()
+		return &kms.EncapsulateAnswer{KeyID: k.ARN, SharedSecret: shared, SharedSecretCiphertextBlob: ciphertext, EncapsulationAlgorithm: q.EncapsulationAlgorithm}, err
+	})
+}
+
+func decapsulate(r *gate.Request, q *kms.DecapsulateRequest) (any, error) {
+	return compute(r, q.EncapsulationAlgorithm, encapsulation, func(k *catalog.Key, m *material.Key) (any, error) {
+		shared, err := m.Decapsulate(q.SharedSecretCiphertextBlob)
+		return &kms.DecapsulateAnswer{KeyID: k.ARN, SharedSecret: shared, EncapsulationAlgorithm: q.EncapsulationAlgorithm}, err
+	})
+}

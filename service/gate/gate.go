@@ -1,0 +1,156 @@
+package gate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"reflect"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/internal/trace"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/fairqueue"
+)
+
+// Limits.
+const (
+	defaultMaxKeys = 100_000
+	contendedFor   = 5 * time.Second // how long a change is decided again and again before it fails with CodeConflict
+	maxAttempts    = 16              // how often scheduled work is decided again; it comes back later anyway
+	indexWait      = 2 * time.Second // longest wait for Call.MinIndex
+	revokeWait     = 2 * time.Second // longest wait for the members, with WaitDefault
+)
+
+// Gate serves every operation. It is safe for concurrent use and immutable after New.
+type Gate struct {
+	Config
+	*Table
+	heavy *fairqueue.Queue
+	cores *fairqueue.Cores
+	lanes *fairqueue.Lanes // order changes that conflicted
+	told  *refusalLines
+}
+
+// New returns a gate that serves the operations bound in t.
+func New(c Config, t *Table) *Gate {
+	if c.Partition == "" {
+		c.Partition = "aws"
+	}
+	if len(c.Regions) == 0 {
+		c.Regions = []string{"us-east-1"}
+	}
+	if c.MaxKeys == 0 {
+		c.MaxKeys = defaultMaxKeys
+	}
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Observer == nil {
+		c.Observer = unobserved{}
+	}
+	t.read()
+	return &Gate{Config: c, Table: t, heavy: newHeavyWork(), cores: fairqueue.NewCores(runtime.GOMAXPROCS(0)), lanes: fairqueue.NewLanes(), told: newRefusalLines(c.Now)}
+}
+
+// Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit record.
+// Errors are *kms.Error. With an error, Result says which state the decision was made on; it is nil if there was none.
+func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
+	r := requests.Get().(*Request)
+	r.Gate, r.Call, r.Op, r.started = s, c, c.Operation.For(c.Request), s.Now()
+	r.traced = trace.From(ctx).Trace
+	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: r.traced})
+	r.Ctx = ctx
+	r.Parameters = r.noted[:0]
+	if r.use = s.Uses[r.Op]; r.use == nil {
+		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
+	}
+	r.use = cmp.Or(r.use.others[reflect.TypeOf(c.Request)], r.use)
+	ended := false
+	defer func() {
+		if !ended {
+			r.abandoned()
+		}
+	}()
+	result, err := s.do(ctx, r)
+	ended = true
+	r.observe(err)
+	if r.Op.Crypto && err == nil { // other operations may leave a goroutine behind that has r
+		*r = Request{}
+		requests.Put(r)
+	}
+	return result, err
+}
+
+// requests has empty ones. They were a third of the memory that an encryption allocates.
+var requests = sync.Pool{New: func() any { return new(Request) }}
+
+func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
+	if region := cmp.Or(r.Call.Region, s.Regions[0]); slices.Contains(s.Regions, region) {
+		r.Scope.Region, r.malformed = region, r.Call.Malformed
+	} else {
+		r.malformed = kms.Errorf(kms.CodeValidation, "The region %s is not served.", kms.Printable(region))
+	}
+	var answer any
+	err := r.Call.Refused
+	if err == nil {
+		answer, err = r.run(ctx)
+	}
+	answer, err = r.leave(answer, err)
+	r.Generated.Wipe()
+	if err == nil {
+		r.noteUse()
+	}
+	r.Release()
+	r.spendShares()
+	if err = s.backOff(ctx, r, err); err != nil {
+		r.logRefusal(err)
+		if r.epoch == 0 {
+			return nil, err
+		}
+		return &Result{Epoch: r.epoch, Index: r.index}, err
+	}
+	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index}
+	if r.Op.Mutates && !r.use.urgent {
+		result.Awaiting = r.await(ctx)
+	}
+	return result, nil
+}
+
+// backOff delays the answer to a failed authentication, longer with each one of the same source and identity. A correct
+// credential is never delayed, so nobody can lock out another caller.
+func (s *Gate) backOff(ctx context.Context, r *Request, err error) error {
+	c := r.Call
+	if kms.CodeOf(err) != kms.CodeUnauthenticated {
+		if p := r.Principal; p != nil && p.AccessKeyID != "" {
+			s.Backoff.Succeeded(c.Source, p.AccessKeyID)
+		}
+		return err
+	}
+	wait := s.Backoff.Failed(c.Source, auth.ClaimedIdentity(err))
+	ctx, cancel := untilCanceled(ctx)
+	defer cancel()
+	if wait == 0 || s.Backoff.Wait(ctx, c.Source, wait) {
+		return err
+	}
+	return kms.Errorf(kms.CodeThrottled, "Too many requests that are not authenticated come from this address; try again later.").RetryIn(wait)
+}
+
+// untilCanceled returns a context that ends when ctx is canceled, since the caller went away, but not at ctx's deadline. Some
+// doors set a deadline for the cluster's answer; if it cut the back-off short, secrets could be guessed faster at that door.
+func untilCanceled(ctx context.Context) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})
+	return longer, func() { stop(); cancel() }
+}

@@ -1,0 +1,266 @@
+package iam
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+func accessKeyUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateAccessKey] = gate.Changing(nil, createAccessKey, replayAccessKey, gate.Tells(accessKeyElements))
+	all[kms.OpListAccessKeys] = gate.Reading(nil, listAccessKeys)
+	all[kms.OpUpdateAccessKey] = gate.Changing(nil, updateAccessKey, replayAccessKey)
+	all[kms.OpDeleteAccessKey] = gate.Changing(nil, deleteAccessKey, replayNoAccessKey)
+	all[kms.OpGetAccessKeyLastUsed] = gate.Reading(nil, accessKeyLastUsed)
+}
+
+// self returns whose access keys a request is about: the caller's when it names nobody, as at AWS.
+func self(r *gate.Request, name string) (string, error) {
+	switch {
+	case name != "":
+		return name, nil
+	case r.Principal.Type == kms.TypeUser:
+		return r.Principal.Name, nil
+	case r.Principal.Type == kms.TypeRoot:
+		return kms.RootName, nil
+	}
+	return "", kms.Errorf(kms.CodeValidation, "Must specify userName when calling with non-User credentials")
+}
+
+func takeHolder(r *gate.Request, _, name string) error {
+	r.Note("userName", name)
+	name, err := self(r, name)
+	if err != nil || name == kms.RootName {
+		return err
+	}
+	return user.name.Refuse("userName", name)
+}
+
+// holder finds who holds access keys: a user, or the account's root. Those of the root are for the root alone, whatever a
+// policy says: otherwise who may make access keys could become it.
+func holder(r *gate.Request, name string) (*catalog.Identity, error) {
+	name, err := self(r, name)
+	if err != nil {
+		return nil, err
+	}
+	if name != kms.RootName {
+		return identity(r, user, name)
+	}
+	root, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeRoot, ""))
+	if err != nil {
+		return nil, gate.NotFound(err, "The account has no root.")
+	}
+	arn := root.ARN(r.Partition)
+	if r.Principal.Type != kms.TypeRoot {
+		return nil, r.Denied(r.Op.Action, arn)
+	}
+	r.Resource(arn, gate.TypeAccount)
+	return root, allowIdentity(r, arn, gate.Facts{})
+}
+
+func holderName(i *catalog.Identity) string {
+	if i.Type == kms.TypeRoot {
+		return kms.RootName
+	}
+	return i.Name
+}
+
+func accessKeyEntry(c *kms.Credential, holder string) kms.AccessKeyEntry {
+	e := kms.AccessKeyEntry{AccessKeyID: c.AccessKeyID, UserName: holder, Status: kms.AccessKeyActive, CreatedAt: kms.Time(c.Created)}
+	if c.Disabled {
+		e.Status = kms.AccessKeyInactive
+	}
+	return e
+}
+
+func createAccessKey(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
+	i, err := holder(r, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	ids := r.View.IDs()
+	scope := ids.CredentialsOf(i.Account, i.ID)
+	if len(r.View.Credentials(i.Account, i.ID)) >= maxAccessKeys {
+		return nil, kms.Errorf(kms.CodeLimitExceeded, "Cannot exceed quota for AccessKeysPerUser: %d", maxAccessKeys)
+	}
+	id, sec, err := auth.NewAccessKey(rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	body := &kms.Credential{Schema: 1, AccessKeyID: id, Account: i.Account, Identity: i.ID, Holder: i.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}
+	defer sec.Wipe()
+	// The first access key of a root is in no scope: that the others are unchanged is guarded beside their number.
+	c := &gate.Change{Event: "access_key.created", Guards: []fsm.Guard{i.Guard()}, Below: []fsm.ScopeGuard{r.View.Unchanged(scope), {Scope: scope, Below: maxAccessKeys}}}
+	c.Answer = accessKeyAnswer(r, body, holderName(i), true)
+	return c, c.Put(r, ids.Credential(id), body, scope)
+}
+
+// accessKeyAnswer carries an access key; its secret only where it was just made.
+func accessKeyAnswer(r *gate.Request, c *kms.Credential, holder string, made bool) *kms.AccessKeyAnswer {
+	answer := &kms.AccessKeyAnswer{AccessKey: accessKeyEntry(c, holder)}
+	if made {
+		answer.SecretAccessKey = kms.SensitiveString(c.Secret)
+	}
+	return answer
+}
+
+// replayAccessKey answers the access key that an earlier request wrote: the secret too if that made it.
+func replayAccessKey(r *gate.Request, rs *gate.Records) (any, error) {
+	i, err := holder(r, gate.MemberOf[string](r.Call.Request, "Name"))
+	if err != nil {
+		return nil, err
+	}
+	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
+	if err == nil && r.Op == kms.OpCreateAccessKey && len(c.Secret) == 0 { // a tombstone has none
+		err = kms.Errorf(kms.CodeNotFound, "The access key that the first request made was deleted.")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return accessKeyAnswer(r, c, holderName(i), r.Op == kms.OpCreateAccessKey), nil
+}
+
+func replayNoAccessKey(r *gate.Request, _ *gate.Records) (any, error) {
+	if _, err := holder(r, gate.MemberOf[string](r.Call.Request, "Name")); err != nil {
+		return nil, err
+	}
+	return &kms.Empty{}, nil
+}
+
+func listAccessKeys(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+	i, err := holder(r, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	answer := &kms.ListAccessKeysAnswer{AccessKeys: []kms.AccessKeyEntry{}}
+	for _, c := range r.View.Credentials(i.Account, i.ID) {
+		answer.AccessKeys = append(answer.AccessKeys, accessKeyEntry(&c.Credential, holderName(i)))
+	}
+	return answer, nil
+}
+
+// accessKeyOf finds an access key of a holder.
+func accessKeyOf(r *gate.Request, name, id string) (*catalog.Credential, *catalog.Identity, error) {
+	i, err := holder(r, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	c, err := r.View.AccessKey(id)
+	if err == nil && (c.Account != i.Account || c.Identity != i.ID) {
+		err = catalog.ErrNotFound
+	}
+	return c, i, gate.NotFound(err, "The Access Key with id %s cannot be found.", kms.Printable(id))
+}
+
+func updateAccessKey(r *gate.Request, q *kms.UpdateAccessKeyRequest) (*gate.Change, error) {
+	old, i, err := accessKeyOf(r, q.Name, q.AccessKeyID)
+	if err != nil {
+		return nil, err
+	}
+	body := old.Credential
+	body.Disabled = q.Status == kms.AccessKeyInactive
+	c := &gate.Change{Event: "access_key.changed", Guards: []fsm.Guard{old.Guard()}, Answer: accessKeyAnswer(r, &body, holderName(i), false)}
+	if body.Disabled {
+		if err := keepsRoot(r, c, i, old); err != nil {
+			return nil, err
+		}
+	}
+	return c, c.Put(r, fsm.Ref{Kind: fsm.KindCredential, ID: old.Record}, &body, r.View.IDs().CredentialsOf(i.Account, i.ID))
+}
+
+// keepsRoot refuses to take away the last access key by which a root can act: nobody else could make it another. The one
+// that is left is guarded.
+func keepsRoot(r *gate.Request, c *gate.Change, i *catalog.Identity, gone *catalog.Credential) error {
+	if i.Type != kms.TypeRoot {
+		return nil
+	}
+	for _, other := range r.View.Credentials(i.Account, i.ID) {
+		if other.AccessKeyID != gone.AccessKeyID && !other.Disabled {
+			c.Guard(other.Guard())
+			return nil
+		}
+	}
+	return kms.Errorf(kms.CodeInvalidState, "It is the last active access key of the account's root; make another one first.")
+}
+
+func deleteAccessKey(r *gate.Request, q *kms.DeleteAccessKeyRequest) (*gate.Change, error) {
+	old, i, err := accessKeyOf(r, q.Name, q.AccessKeyID)
+	if err != nil {
+		return nil, err
+	}
+	c := &gate.Change{Event: "access_key.deleted", Answer: &kms.Empty{}}
+	if err := keepsRoot(r, c, i, old); err != nil {
+		return nil, err
+	}
+	return c, dropAccessKey(r, c, old)
+}
+
+// accessKeyLastUsed tells what the members remember of an access key's use.
+func accessKeyLastUsed(r *gate.Request, q *kms.AccessKeyRequest) (any, error) {
+	c, err := r.View.AccessKey(q.AccessKeyID)
+	if err == nil && c.Account != r.Scope.Account {
+		err = catalog.ErrNotFound
+	}
+	if err != nil {
+		if denied := r.AllowAll(); denied != nil {
+			return nil, denied
+		}
+		return nil, gate.NotFound(err, "The Access Key with id %s cannot be found.", kms.Printable(q.AccessKeyID))
+	}
+	i, err := r.View.Identity(c.Account, c.Holder)
+	if err != nil {
+		return nil, gate.NotFound(err, "The holder of the access key cannot be found.")
+	}
+	if i.Type == kms.TypeRoot {
+		i, err = holder(r, kms.RootName)
+	} else {
+		err = allowIdentity(r, i.ARN(r.Partition), gate.Facts{Tags: i.Tags})
+	}
+	if kms.CodeOf(err) == kms.CodeAccessDenied { // whose it is, is not told
+		err = r.Denied(r.Op.Action, "*")
+	}
+	if err != nil {
+		return nil, err
+	}
+	last, silent, err := lastUseOf(r, c)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.AccessKeyLastUsedAnswer{UserName: holderName(i), LastUsedDate: kms.When(last.At), ServiceName: last.Service, Region: last.Region, SilentNodes: silent}, nil
+}
+
+const questionAccessKey = 2
+
+// answerAccessKey answers what this node remembers of an access key's use.
+func answerAccessKey(_ context.Context, _ *gate.Gate, v *catalog.View, id *string) (any, error) {
+	return v.AccessKeyUsed(*id), nil
+}
+
+// lastUseOf returns the last use of an access key that the records or any member that answers know of.
+func lastUseOf(r *gate.Request, c *catalog.Credential) (last catalog.AccessKeyUse, silent int, err error) {
+	last = r.View.AccessKeyUsed(c.AccessKeyID)
+	switch written, err := r.View.AccessKeyUsage(c); {
+	case kms.CodeOf(err) == kms.CodeSealed:
+		return last, 0, err
+	case err != nil:
+		r.Logger.ErrorContext(r.Ctx, "the record of an access key's use does not open", "access_key", c.AccessKeyID, "error", err)
+	case written.At > last.At:
+		last = written
+	}
+	silent, err = gate.AskMembers(r, questionAccessKey, c.AccessKeyID, func(other catalog.AccessKeyUse) bool {
+		if other.At > last.At {
+			last = other
+		}
+		return true
+	})
+	if err != nil {
+		return last, 0, err
+	}
+	last.At = min(last.At, r.LogNow())
+	return last, silent, nil
+}

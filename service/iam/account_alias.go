@@ -1,0 +1,77 @@
+package iam
+
+import (
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// An alias names an account to its own people and tools. It is no name in the cluster: that another account has the same is
+// nobody's business, so no refusal tells it.
+func accountAliasUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateAccountAlias] = gate.Changing(nil, createAccountAlias, replayAccountAlias)
+	all[kms.OpListAccountAliases] = gate.Reading(nil, listAccountAliases)
+	all[kms.OpDeleteAccountAlias] = gate.Changing(nil, deleteAccountAlias, replayAccountAlias)
+}
+
+// callersAccount returns the account of an allowed caller.
+func callersAccount(r *gate.Request) (*catalog.Account, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	return r.View.Account(r.Scope.Account)
+}
+
+// createAccountAlias replaces an alias that there is, as at AWS: an account has one at most.
+func createAccountAlias(r *gate.Request, q *kms.AccountAliasRequest) (*gate.Change, error) {
+	a, err := callersAccount(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.View.Allow(level.AccountAliases); err != nil {
+		return nil, err
+	}
+	if a.Alias == q.AccountAlias {
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "The account alias %s already exists.", q.AccountAlias)
+	}
+	return setAccountAlias(r, a, q.AccountAlias, "account.alias_created")
+}
+
+func deleteAccountAlias(r *gate.Request, q *kms.DeleteAccountAliasRequest) (*gate.Change, error) {
+	a, err := callersAccount(r)
+	if err != nil {
+		return nil, err
+	}
+	if a.Alias != q.AccountAlias {
+		return nil, kms.Errorf(kms.CodeNotFound, "The account alias %s does not exist.", q.AccountAlias)
+	}
+	return setAccountAlias(r, a, "", "account.alias_deleted")
+}
+
+func setAccountAlias(r *gate.Request, old *catalog.Account, alias, event string) (*gate.Change, error) {
+	a := old.Account
+	a.Alias = alias
+	c := &gate.Change{Event: event, Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}
+	return c, c.Put(r, fsm.Ref{Kind: fsm.KindAccount, ID: old.Record}, &a)
+}
+
+func replayAccountAlias(r *gate.Request, _ *gate.Records) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	return &kms.Empty{}, nil
+}
+
+func listAccountAliases(r *gate.Request, _ *kms.Empty) (any, error) {
+	a, err := callersAccount(r)
+	if err != nil {
+		return nil, err
+	}
+	answer := &kms.ListAccountAliasesAnswer{AccountAliases: []string{}}
+	if a.Alias != "" {
+		answer.AccountAliases = append(answer.AccountAliases, a.Alias)
+	}
+	return answer, nil
+}

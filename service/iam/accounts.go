@@ -1,0 +1,171 @@
+package iam
+
+import (
+	"crypto/rand"
+	"fmt"
+	"math/big"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+func accountUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpGetCallerIdentity] = gate.Reading(nil, callerIdentity)
+	all[kms.OpGetCallerIdentity].Or(gate.Reading(nil, describeToken))
+	all[kms.OpCreateAccount] = gate.Changing(nil, createAccount, replayCreateAccount, gate.Tells(createdAccountElements))
+	all[kms.OpListAccounts] = gate.Reading(nil, listAccounts)
+	all[kms.OpDisableAccount] = gate.Changing(nil, disableAccount, replayAccount, gate.Tells(accountElements))
+}
+
+func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	return &kms.CallerIdentityAnswer{Account: r.Principal.Account, ARN: r.Principal.ARN, UserID: r.Principal.UserID}, nil
+}
+
+func createdAccountElements(_ *gate.Request, a *kms.CreateAccountAnswer) []audit.Pair {
+	return audit.Texts("accountId", a.Account.AccountID, "accessKeyId", a.AccessKeyID)
+}
+
+func accountElements(_ *gate.Request, a *kms.AccountAnswer) []audit.Pair {
+	return audit.Texts("accountId", a.Account.AccountID)
+}
+
+func accountEntry(a *kms.Account) kms.AccountEntry {
+	return kms.AccountEntry{AccountID: a.ID, Name: a.Name, Operator: a.Operator, Disabled: a.Disabled, CreatedAt: kms.Time(a.Created)}
+}
+
+// account describes one account, its root and the root's first access key.
+type account struct {
+	account    kms.Account
+	identity   kms.Identity
+	credential kms.Credential
+}
+
+// newAccount makes an account. The caller wipes the credential's secret.
+func newAccount(id, name string, operator bool, stamp int64) (*account, error) {
+	accessKeyID, sec, err := auth.NewAccessKey(rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	return &account{
+		account:  kms.Account{Schema: 1, ID: id, Name: name, Operator: operator, Created: stamp},
+		identity: kms.Identity{Schema: 1, Account: id, ID: id, Type: kms.TypeRoot, Created: stamp},
+		credential: kms.Credential{Schema: 1, AccessKeyID: accessKeyID, Account: id, Identity: id,
+			Secret: kms.Sensitive(sec), Created: stamp},
+	}, nil
+}
+
+// write writes the three records.
+func (a *account) write(ids catalog.IDs, put func(ref fsm.Ref, body any) error) error {
+	if err := put(ids.Account(a.account.ID), &a.account); err != nil {
+		return err
+	}
+	if err := put(ids.Identity(a.identity.Account, a.identity.ID), &a.identity); err != nil {
+		return err
+	}
+	return put(ids.Credential(a.credential.AccessKeyID), &a.credential)
+}
+
+func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	id := q.AccountID
+	if id == "" {
+		n, err := rand.Int(rand.Reader, big.NewInt(1_000_000_000_000))
+		if err != nil {
+			return nil, err
+		}
+		id = fmt.Sprintf("%012d", n)
+	}
+	ids := r.View.IDs()
+	c := &gate.Change{Event: "account.created"}
+	_, err := r.View.Account(id)
+	if err := c.Absent(err, ids.Account(id), "The account %s exists already.", id); err != nil {
+		return nil, err
+	}
+	a, err := newAccount(id, q.Name, false, r.LogNow())
+	if err != nil {
+		return nil, err
+	}
+	if err := a.write(ids, func(ref fsm.Ref, body any) error { return c.Put(r, ref, body) }); err != nil {
+		return nil, err
+	}
+	c.Answer = accountAnswer(r, &a.account, &a.credential)
+	return c, nil
+}
+
+// accountAnswer is the one answer that tells a secret access key.
+func accountAnswer(r *gate.Request, a *kms.Account, c *kms.Credential) *kms.CreateAccountAnswer {
+	if r.Found == 0 {
+		accountResource(r, a.ID)
+	}
+	return &kms.CreateAccountAnswer{Account: accountEntry(a), AccessKeyID: c.AccessKeyID, SecretAccessKey: kms.SensitiveString(c.Secret)}
+}
+
+func accountResource(r *gate.Request, id string) { r.Resource(r.RootARN(id), gate.TypeAccount) }
+
+func replayCreateAccount(r *gate.Request, rs *gate.Records) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	a, err := gate.Record[kms.Account](rs, fsm.KindAccount)
+	if err != nil {
+		return nil, err
+	}
+	c, err := gate.Record[kms.Credential](rs, fsm.KindCredential)
+	if err != nil {
+		return nil, err
+	}
+	return accountAnswer(r, a, c), nil
+}
+
+func disableAccount(r *gate.Request, q *kms.AccountRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	old, err := r.View.Account(q.AccountID)
+	if err != nil {
+		return nil, gate.NotFound(err, "The account %s does not exist.", q.AccountID)
+	}
+	accountResource(r, old.ID)
+	if old.Operator {
+		return nil, kms.Errorf(kms.CodeInvalidState, "The operator account cannot be disabled.")
+	}
+	a := old.Account
+	a.Disabled = true
+	c := &gate.Change{Event: "account.disabled", Guards: []fsm.Guard{old.Guard()}, Answer: &kms.AccountAnswer{Account: accountEntry(&a)}}
+	return c, c.Put(r, fsm.Ref{Kind: fsm.KindAccount, ID: old.Record}, &a)
+}
+
+func replayAccount(r *gate.Request, rs *gate.Records) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	a, err := gate.Record[kms.Account](rs, fsm.KindAccount)
+	if err != nil {
+		return nil, err
+	}
+	accountResource(r, a.ID)
+	return &kms.AccountAnswer{Account: accountEntry(a)}, nil
+}
+
+func listAccounts(r *gate.Request, q *kms.ListRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
+	if err != nil {
+		return nil, err
+	}
+	shown, next := paging.Cut(p, r.View.Accounts(p.After, p.Read), func(a *catalog.Account) string { return a.ID })
+	return &kms.ListAccountsAnswer{NextMarker: next,
+		Accounts: paging.Each(shown, func(a *catalog.Account) kms.AccountEntry { return accountEntry(&a.Account) })}, nil
+}

@@ -1,0 +1,460 @@
+package iam
+
+import (
+	"crypto/rand"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+const typePolicy = "AWS::IAM::Policy"
+
+func managedPolicyUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreatePolicy] = gate.Changing(checkCreatePolicy, createPolicy, replayManaged, gate.Tells(managedPolicyElements))
+	all[kms.OpGetPolicy] = gate.Reading(nil, getPolicy)
+	all[kms.OpListPolicies] = gate.Reading(nil, listManaged)
+	all[kms.OpDeletePolicy] = gate.Changing(nil, deletePolicy, replayManagedDone)
+	all[kms.OpCreatePolicyVersion] = gate.Changing(checkNewVersion, createVersion, replayVersion, gate.Tells(versionElements))
+	all[kms.OpGetPolicyVersion] = gate.Reading(nil, getVersion)
+	all[kms.OpListPolicyVersions] = gate.Reading(nil, listVersions)
+	all[kms.OpSetDefaultPolicyVersion] = gate.Changing(nil, setDefaultVersion, replayManagedDone)
+	all[kms.OpDeletePolicyVersion] = gate.Changing(nil, deleteVersion, replayManagedDone)
+	all[kms.OpTagPolicy] = gate.Changing(nil, tagPolicy, replayManagedDone)
+	all[kms.OpUntagPolicy] = gate.Changing(nil, untagPolicy, replayManagedDone)
+	all[kms.OpListEntitiesForPolicy] = gate.Reading(nil, policyEntities)
+	namesPolicy := gate.Has("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
+	for s, of := range map[*identityType]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
+		all[of.Attach] = gate.Changing(nil, attachPolicy(s), replayDone, namesPolicy, naming(s))
+		all[of.Detach] = gate.Changing(nil, detachPolicy(s), replayDone, namesPolicy, naming(s))
+		all[of.ListAttached] = gate.Reading(nil, attachedPolicies(s), naming(s))
+		all[of.Put] = gate.Changing(checkPutInline(s), putInline(s), replayDone, naming(s))
+		all[of.Get] = gate.Reading(nil, getInline(s), naming(s))
+		all[of.Delete] = gate.Changing(nil, deleteInline(s), replayDone, naming(s))
+		all[of.List] = gate.Reading(nil, listInline(s), naming(s))
+		if of.PutBoundary != nil {
+			all[of.PutBoundary] = gate.Changing(nil, putBoundary(s), replayDone, gate.Has(permissionsBoundary, func(q *kms.PutBoundaryRequest) string { return q.PermissionsBoundary }), naming(s))
+			all[of.DeleteBoundary] = gate.Changing(nil, deleteBoundary(s), replayDone, naming(s))
+		}
+	}
+}
+
+// takePolicyARN refuses what is no ARN of a managed policy of the caller's account.
+func takePolicyARN(r *gate.Request, _, arn string) error {
+	r.Note("policyArn", kms.Printable(arn))
+	name := policyNameOf(arn)
+	head, own := "arn:"+r.Partition+":iam::"+r.Scope.Account+":policy/", false
+	if own = strings.HasPrefix(arn, head); own {
+		own = validate.Named("PolicyName").Refuse("policyArn", name) == nil && isPath(arn[len(head)-1:len(arn)-len(name)])
+	}
+	if !own {
+		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a managed policy of this account.", kms.Printable(arn))
+	}
+	return nil
+}
+
+func policyNameOf(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
+
+// managedPolicy finds a managed policy by its ARN, for a caller who may do with it what the operation does.
+func managedPolicy(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
+	p, err := policyByARN(r, arn)
+	f := gate.Facts{}
+	if err == nil {
+		f.Tags = p.Tags
+		r.Resource(arn, typePolicy)
+	} else if !errors.Is(err, catalog.ErrNotFound) {
+		return nil, err
+	}
+	if denied := allowIdentity(r, arn, f); denied != nil {
+		return nil, denied
+	}
+	return p, gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
+}
+
+// mayAttach refuses a managed policy that is not there, and guards the one that is, so that none that is deleted meanwhile is attached.
+// Whether the caller may attach it is asked of the identity.
+func mayAttach(r *gate.Request, c *gate.Change, arn string) error {
+	if err := takePolicyARN(r, "policyArn", arn); err != nil {
+		return err
+	}
+	p, err := policyByARN(r, arn)
+	if err != nil {
+		return gate.NotFound(err, "Policy %s does not exist or is not attachable.", arn)
+	}
+	c.Guard(p.Guard())
+	return nil
+}
+
+// policyByARN finds a managed policy of the caller's account.
+func policyByARN(r *gate.Request, arn string) (*catalog.ManagedPolicy, error) {
+	p, err := r.View.ManagedPolicy(r.Scope.Account, policyNameOf(arn))
+	if err == nil && p.ARN(r.Partition) != arn {
+		err = catalog.ErrNotFound
+	}
+	return p, err
+}
+
+func checkCreatePolicy(r *gate.Request, q *kms.CreatePolicyRequest) error {
+	return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicy)
+}
+
+func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, error) {
+	now := r.LogNow()
+	p := &kms.ManagedPolicy{Schema: 1, Account: r.Scope.Account, Name: q.Name, Path: q.Path, Description: q.Description, Tags: q.Tags,
+		Versions: []kms.PolicyVersion{{Number: 1, Document: string(q.PolicyDocument), Created: now}}, Default: 1, Last: 1, Created: now, Updated: now}
+	if p.Path == "" {
+		p.Path = "/"
+	}
+	arn := p.ARN(r.Partition)
+	if err := allowNew(r, arn, p.Tags); err != nil {
+		return nil, err
+	}
+	r.Resource(arn, typePolicy)
+	ids := r.View.IDs()
+	ref, scope := ids.ManagedPolicy(p.Account, p.Name), ids.PoliciesOf(p.Account)
+	c := &gate.Change{Event: "managed_policy.created"}
+	_, err := r.View.ManagedPolicy(p.Account, p.Name)
+	if err := c.Absent(err, ref, "A policy called %s already exists. Duplicate names are not allowed.", p.Name); err != nil {
+		return nil, err
+	}
+	if err := c.Room(r, scope, maxPolicies, "The account", "policies"); err != nil {
+		return nil, err
+	}
+	if p.ID, err = auth.NewUniqueID(rand.Reader, "ANPA"); err != nil {
+		return nil, err
+	}
+	c.Answer = policyOf(r, p)
+	return c, c.Put(r, ref, p, scope)
+}
+
+// policyOf is the answer that carries a managed policy.
+func policyOf(r *gate.Request, p *kms.ManagedPolicy) *kms.PolicyAnswer {
+	return &kms.PolicyAnswer{Policy: policyEntry(r, p, attachments(r))}
+}
+
+func policyEntry(r *gate.Request, p *kms.ManagedPolicy, attachments map[string]policyUsage) kms.PolicyEntry {
+	arn := p.ARN(r.Partition)
+	return kms.PolicyEntry{Name: p.Name, ID: p.ID, ARN: arn, Path: p.Path, Description: p.Description,
+		DefaultVersionID: versionID(p.Default), AttachmentCount: attachments[arn].attached, BoundaryCount: attachments[arn].bounds, Tags: p.Tags,
+		CreatedAt: kms.Time(p.Created), UpdatedAt: kms.Time(p.Updated)}
+}
+
+func versionID(n uint32) string { return "v" + strconv.FormatUint(uint64(n), 10) }
+
+// Replays for changes that return the policy, and for changes with an empty response.
+var (
+	replayManaged     = gate.Replay(replayedManaged, policyOf)
+	replayManagedDone = gate.Replay(replayedManaged, gate.Nothing)
+)
+
+func replayedManaged(r *gate.Request, rs *gate.Records) (*kms.ManagedPolicy, error) {
+	p, err := gate.Record[kms.ManagedPolicy](rs, fsm.KindManagedPolicy)
+	if err != nil {
+		return nil, err
+	}
+	r.Resource(p.ARN(r.Partition), typePolicy)
+	return p, allowIdentity(r, p.ARN(r.Partition), gate.Facts{Tags: p.Tags})
+}
+
+func getPolicy(r *gate.Request, q *kms.PolicyRequest) (any, error) {
+	p, err := managedPolicy(r, q.PolicyARN)
+	if err != nil {
+		return nil, err
+	}
+	return policyOf(r, &p.ManagedPolicy), nil
+}
+
+func listManaged(r *gate.Request, q *kms.ListRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
+	if err != nil {
+		return nil, err
+	}
+	shown, next := paging.Cut(p, r.View.ManagedPolicies(r.Scope.Account, p.After, p.Read), func(m *catalog.ManagedPolicy) string { return strings.ToLower(m.Name) })
+	attachments := attachments(r)
+	return &kms.ListPoliciesAnswer{NextMarker: next,
+		Policies: paging.Each(shown, func(m *catalog.ManagedPolicy) kms.PolicyEntry { return policyEntry(r, &m.ManagedPolicy, attachments) })}, nil
+}
+
+// deletePolicy deletes a policy that nobody has: what was looked through is guarded.
+func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
+	p, err := managedPolicy(r, q.PolicyARN)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case attachments(r)[q.PolicyARN] != policyUsage{}:
+		return nil, kms.Errorf(kms.CodeDeleteConflict, "Cannot delete a policy attached to entities.")
+	case len(p.Versions) > 1:
+		return nil, kms.Errorf(kms.CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
+	}
+	c := &gate.Change{Event: "managed_policy.deleted", Guards: []fsm.Guard{p.Guard()}, Answer: &kms.Empty{}}
+	for _, s := range []*identityType{user, group, role} {
+		c.Below = append(c.Below, r.View.Unchanged(r.View.IDs().IdentitiesOf(p.Account, s.kind)))
+	}
+	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindManagedPolicy, ID: p.Record}, &p.ManagedPolicy)
+}
+
+func checkNewVersion(r *gate.Request, q *kms.CreatePolicyVersionRequest) error {
+	r.Parameters = append(r.Parameters, audit.Bool("setAsDefault", q.SetAsDefault))
+	return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicy)
+}
+
+// editPolicy changes a managed policy.
+func editPolicy(r *gate.Request, arn, event string, edit func(*gate.Change, *kms.ManagedPolicy) error) (*gate.Change, error) {
+	old, err := managedPolicy(r, arn)
+	if err != nil {
+		return nil, err
+	}
+	c, p := &gate.Change{Event: event, Guards: []fsm.Guard{old.Guard()}, Answer: &kms.Empty{}}, old.ManagedPolicy
+	p.Versions = slices.Clone(p.Versions)
+	if err := edit(c, &p); err != nil {
+		return nil, err
+	}
+	p.Updated = r.LogNow()
+	return c, c.Put(r, fsm.Ref{Kind: fsm.KindManagedPolicy, ID: old.Record}, &p, r.View.IDs().PoliciesOf(p.Account))
+}
+
+func createVersion(r *gate.Request, q *kms.CreatePolicyVersionRequest) (*gate.Change, error) {
+	return editPolicy(r, q.PolicyARN, "managed_policy.changed", func(c *gate.Change, p *kms.ManagedPolicy) error {
+		if len(p.Versions) >= maxVersions {
+			return kms.Errorf(kms.CodeLimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", maxVersions)
+		}
+		v := kms.PolicyVersion{Number: p.Last + 1, Document: string(q.PolicyDocument), Created: r.LogNow()}
+		p.Versions, p.Last = append(p.Versions, v), v.Number
+		if q.SetAsDefault {
+			p.Default = v.Number
+		}
+		c.Answer = &kms.PolicyVersionAnswer{PolicyVersion: versionEntry(p, &v, true)}
+		return nil
+	})
+}
+
+func versionEntry(p *kms.ManagedPolicy, v *kms.PolicyVersion, full bool) kms.PolicyVersionEntry {
+	e := kms.PolicyVersionEntry{VersionID: versionID(v.Number), IsDefaultVersion: v.Number == p.Default, CreatedAt: kms.Time(v.Created)}
+	if full {
+		e.Document = v.Document
+	}
+	return e
+}
+
+// replayVersion answers the newest version, which the earlier request made or a later one.
+func replayVersion(r *gate.Request, rs *gate.Records) (any, error) {
+	p, err := replayedManaged(r, rs)
+	if err != nil {
+		return nil, err
+	}
+	document := string(r.Call.Request.(*kms.CreatePolicyVersionRequest).PolicyDocument)
+	for n := len(p.Versions) - 1; n >= 0; n-- {
+		if v := &p.Versions[n]; v.Document == document {
+			return &kms.PolicyVersionAnswer{PolicyVersion: versionEntry(p, v, true)}, nil
+		}
+	}
+	return nil, kms.Errorf(kms.CodeNotFound, "What the first request made is gone.")
+}
+
+// version finds a version of a policy by its id.
+func version(p *kms.ManagedPolicy, id string) (int, error) {
+	n := slices.IndexFunc(p.Versions, func(v kms.PolicyVersion) bool { return versionID(v.Number) == id })
+	if n < 0 {
+		return 0, kms.Errorf(kms.CodeNotFound, "Policy %s version %s does not exist or is not attachable.", p.Name, kms.Printable(id))
+	}
+	return n, nil
+}
+
+func getVersion(r *gate.Request, q *kms.GetPolicyVersionRequest) (any, error) {
+	p, err := managedPolicy(r, q.PolicyARN)
+	if err != nil {
+		return nil, err
+	}
+	id := q.VersionID
+	if id == "" {
+		id = versionID(p.ManagedPolicy.Default)
+	}
+	n, err := version(&p.ManagedPolicy, id)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.PolicyVersionAnswer{PolicyVersion: versionEntry(&p.ManagedPolicy, &p.Versions[n], true)}, nil
+}
+
+func listVersions(r *gate.Request, q *kms.PolicyRequest) (any, error) {
+	p, err := managedPolicy(r, q.PolicyARN)
+	if err != nil {
+		return nil, err
+	}
+	answer := &kms.ListPolicyVersionsAnswer{}
+	for n := range p.Versions {
+		answer.Versions = append(answer.Versions, versionEntry(&p.ManagedPolicy, &p.Versions[n], false))
+	}
+	return answer, nil
+}
+
+func setDefaultVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, error) {
+	return editPolicy(r, q.PolicyARN, "managed_policy.changed", func(_ *gate.Change, p *kms.ManagedPolicy) error {
+		n, err := version(p, q.VersionID)
+		if err == nil {
+			p.Default = p.Versions[n].Number
+		}
+		return err
+	})
+}
+
+func deleteVersion(r *gate.Request, q *kms.PolicyVersionRequest) (*gate.Change, error) {
+	return editPolicy(r, q.PolicyARN, "managed_policy.changed", func(_ *gate.Change, p *kms.ManagedPolicy) error {
+		n, err := version(p, q.VersionID)
+		switch {
+		case err != nil:
+			return err
+		case p.Versions[n].Number == p.Default:
+			return kms.Errorf(kms.CodeDeleteConflict, "Cannot delete the default version of a policy.")
+		}
+		p.Versions = slices.Delete(p.Versions, n, n+1)
+		return nil
+	})
+}
+
+func attachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.AttachPolicyRequest) (*gate.Change, error) {
+		return editIdentity(r, s, q.Name, s.noun+".policy_attached", func(c *gate.Change, i *kms.Identity) error {
+			if err := mayAttach(r, c, q.PolicyARN); err != nil {
+				return err
+			}
+			if !slices.Contains(i.Attached, q.PolicyARN) {
+				i.Attached = append(slices.Clone(i.Attached), q.PolicyARN)
+				slices.Sort(i.Attached)
+			}
+			if len(i.Attached) > maxAttached {
+				return kms.Errorf(kms.CodeLimitExceeded, "The %s %s has %d policies attached, which is the limit.", s.noun, i.Name, maxAttached)
+			}
+			return nil
+		})
+	}
+}
+
+func detachPolicy(s *identityType) func(*gate.Request, *kms.AttachPolicyRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.AttachPolicyRequest) (*gate.Change, error) {
+		return editIdentity(r, s, q.Name, s.noun+".policy_detached", func(_ *gate.Change, i *kms.Identity) error {
+			if !slices.Contains(i.Attached, q.PolicyARN) {
+				return kms.Errorf(kms.CodeNotFound, "Policy %s was not found.", q.PolicyARN)
+			}
+			i.Attached = slices.DeleteFunc(slices.Clone(i.Attached), func(arn string) bool { return arn == q.PolicyARN })
+			return nil
+		})
+	}
+}
+
+func attachedPolicies(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+		i, err := identity(r, s, q.Name)
+		if err != nil {
+			return nil, err
+		}
+		answer := &kms.ListAttachedPoliciesAnswer{AttachedPolicies: make([]kms.AttachedPolicy, len(i.Attached))}
+		for n, arn := range i.Attached {
+			answer.AttachedPolicies[n] = kms.AttachedPolicy{PolicyName: policyNameOf(arn), PolicyARN: arn}
+		}
+		return answer, nil
+	}
+}
+
+func checkPutInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest) error {
+	return func(r *gate.Request, q *kms.PutInlinePolicyRequest) error {
+		return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, s.inline)
+	}
+}
+
+func putInline(s *identityType) func(*gate.Request, *kms.PutInlinePolicyRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.PutInlinePolicyRequest) (*gate.Change, error) {
+		return editIdentity(r, s, q.Name, s.noun+".policy_put", func(_ *gate.Change, i *kms.Identity) error {
+			if i.Inline = maps.Clone(i.Inline); i.Inline == nil {
+				i.Inline = map[string]string{}
+			}
+			i.Inline[q.PolicyName] = string(q.PolicyDocument)
+			all, bytes := 0, 0
+			for _, text := range i.Inline {
+				all, bytes = all+weight(text), bytes+len(text)
+			}
+			if all > s.inline || bytes > 4*s.inline || len(i.Inline) > maxInlineOfAll {
+				return kms.Errorf(kms.CodeLimitExceeded, "The inline policies of the %s %s may be %d, of %d characters without blanks together.", s.noun, i.Name, maxInlineOfAll, s.inline)
+			}
+			return nil
+		})
+	}
+}
+
+func errNoInline(s *identityType, name string) error {
+	return kms.Errorf(kms.CodeNotFound, "The %s policy with name %s cannot be found.", s.noun, kms.Printable(name))
+}
+
+func getInline(s *identityType) func(*gate.Request, *kms.GetInlinePolicyRequest) (any, error) {
+	return func(r *gate.Request, q *kms.GetInlinePolicyRequest) (any, error) {
+		i, err := identity(r, s, q.Name)
+		if err != nil {
+			return nil, err
+		}
+		text, ok := i.Inline[q.PolicyName]
+		if !ok {
+			return nil, errNoInline(s, q.PolicyName)
+		}
+		return &kms.InlinePolicyAnswer{Name: i.Name, PolicyName: q.PolicyName, PolicyDocument: text}, nil
+	}
+}
+
+func deleteInline(s *identityType) func(*gate.Request, *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.DeleteInlinePolicyRequest) (*gate.Change, error) {
+		return editIdentity(r, s, q.Name, s.noun+".policy_deleted", func(_ *gate.Change, i *kms.Identity) error {
+			if _, ok := i.Inline[q.PolicyName]; !ok {
+				return errNoInline(s, q.PolicyName)
+			}
+			i.Inline = maps.Clone(i.Inline)
+			delete(i.Inline, q.PolicyName)
+			return nil
+		})
+	}
+}
+
+func listInline(s *identityType) func(*gate.Request, *kms.IdentityRequest) (any, error) {
+	return func(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+		i, err := identity(r, s, q.Name)
+		if err != nil {
+			return nil, err
+		}
+		names := slices.Sorted(maps.Keys(i.Inline))
+		if names == nil {
+			names = []string{}
+		}
+		return &kms.ListInlinePoliciesAnswer{PolicyNames: names}, nil
+	}
+}
+
+func putBoundary(s *identityType) func(*gate.Request, *kms.PutBoundaryRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.PutBoundaryRequest) (*gate.Change, error) {
+		return editIdentity(r, s, q.Name, s.noun+".boundary_put", func(c *gate.Change, i *kms.Identity) error {
+			i.Boundary = q.PermissionsBoundary
+			return mayAttach(r, c, q.PermissionsBoundary)
+		})
+	}
+}
+
+func deleteBoundary(s *identityType) func(*gate.Request, *kms.IdentityRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.IdentityRequest) (*gate.Change, error) {
+		return editIdentity(r, s, q.Name, s.noun+".boundary_deleted", func(_ *gate.Change, i *kms.Identity) error {
+			i.Boundary = ""
+			return nil
+		})
+	}
+}

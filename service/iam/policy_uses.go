@@ -1,0 +1,68 @@
+package iam
+
+import (
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// policyUsage is by how many identities a managed policy is used, and how.
+type policyUsage struct{ attached, bounds int }
+
+// eachUse calls back for each identity of the account that has a managed policy attached or is bounded by one.
+func eachUse(r *gate.Request, found func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool)) {
+	for _, s := range []*identityType{user, group, role} {
+		for _, i := range r.View.Identities(r.Scope.Account, s.kind, "", int(s.most)) {
+			bounded := i.Boundary == ""
+			for _, arn := range i.Attached {
+				found(s, i, arn, true, arn == i.Boundary)
+				bounded = bounded || arn == i.Boundary
+			}
+			if !bounded {
+				found(s, i, i.Boundary, false, true)
+			}
+		}
+	}
+}
+
+// attachments returns the uses of each policy of the account.
+func attachments(r *gate.Request) map[string]policyUsage {
+	all := map[string]policyUsage{}
+	eachUse(r, func(_ *identityType, _ *catalog.Identity, arn string, attached, bounds bool) {
+		n := all[arn]
+		if attached {
+			n.attached++
+		}
+		if bounds {
+			n.bounds++
+		}
+		all[arn] = n
+	})
+	return all
+}
+
+// policyEntities lists who has a policy.
+func policyEntities(r *gate.Request, q *kms.PolicyRequest) (any, error) {
+	if _, err := managedPolicy(r, q.PolicyARN); err != nil {
+		return nil, err
+	}
+	answer := &kms.ListEntitiesForPolicyAnswer{Users: []kms.PolicyEntity{}, Groups: []kms.PolicyEntity{}, Roles: []kms.PolicyEntity{}}
+	into := map[*identityType]*[]kms.PolicyEntity{user: &answer.Users, group: &answer.Groups, role: &answer.Roles}
+	eachUse(r, func(s *identityType, i *catalog.Identity, arn string, attached, bounds bool) {
+		if arn == q.PolicyARN {
+			*into[s] = append(*into[s], kms.PolicyEntity{Name: i.Name, ID: i.ID, Path: i.Path, Attached: attached, Bounds: bounds})
+		}
+	})
+	return answer, nil
+}
+
+func tagPolicy(r *gate.Request, q *kms.TagPolicyRequest) (*gate.Change, error) {
+	return editPolicy(r, q.PolicyARN, "managed_policy.tagged", func(_ *gate.Change, p *kms.ManagedPolicy) error { return setTags(&p.Tags, q.Tags) })
+}
+
+func untagPolicy(r *gate.Request, q *kms.UntagPolicyRequest) (*gate.Change, error) {
+	return editPolicy(r, q.PolicyARN, "managed_policy.untagged", func(_ *gate.Change, p *kms.ManagedPolicy) error {
+		dropTags(&p.Tags, q.TagKeys)
+		return nil
+	})
+}

@@ -1,0 +1,418 @@
+package iam
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/text"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+const (
+	typeOIDCProvider = "AWS::IAM::OIDCProvider"
+	typeTrustAnchor  = "AWS::RolesAnywhere::TrustAnchor"
+
+	maxAnchorPEM = 32 << 10
+	maxOfOneName = 2 // authorities of a trust anchor: the one in use and the one that is to replace it
+)
+
+func providerUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateOIDCProvider] = gate.Changing(nil, createOIDC, replayProvider, gate.Tells(providerElements))
+	all[kms.OpGetOIDCProvider] = gate.Reading(nil, getProvider(kms.ProviderOIDC))
+	all[kms.OpUpdateOIDCProvider] = gate.Changing(checkUpdateOIDC, updateOIDC, replayProvider)
+	all[kms.OpListOIDCProviders] = gate.Reading(nil, listOIDC)
+	all[kms.OpDeleteOIDCProvider] = gate.Changing(nil, deleteProvider(kms.ProviderOIDC), replayNoProvider)
+	all[kms.OpAddClientIDToOIDCProvider] = gate.Changing(nil, addClientID, replayNoProvider)
+	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Changing(nil, removeClientID, replayNoProvider)
+	all[kms.OpUpdateOIDCThumbprint] = gate.Changing(nil, updateThumbprint, replayNoProvider)
+	all[kms.OpTagOIDCProvider] = gate.Changing(nil, tagProvider, replayNoProvider)
+	all[kms.OpUntagOIDCProvider] = gate.Changing(nil, untagProvider, replayNoProvider)
+	all[kms.OpCreateTrustAnchor] = gate.Changing(nil, createAnchor, replayProvider, gate.Tells(trustAnchorElements))
+	all[kms.OpGetTrustAnchor] = gate.Reading(nil, getProvider(kms.ProviderTrustAnchor))
+	all[kms.OpUpdateTrustAnchor] = gate.Changing(checkUpdateAnchor, updateAnchor, replayProvider)
+	all[kms.OpListTrustAnchors] = gate.Reading(nil, listAnchors)
+	all[kms.OpDeleteTrustAnchor] = gate.Changing(nil, deleteProvider(kms.ProviderTrustAnchor), replayNoProvider)
+}
+
+// providerName returns the name of a provider that a request names by its ARN or name.
+func providerName(r *gate.Request, kind, given string) string {
+	one := kms.Provider{Account: r.Scope.Account, Type: kind}
+	return strings.TrimPrefix(given, one.ARN(r.Partition))
+}
+
+// provider finds an identity provider for a caller who may do with it what the operation does.
+func provider(r *gate.Request, kind, given string) (*catalog.Provider, error) {
+	none := kms.Provider{Account: r.Scope.Account, Type: kind, Name: providerName(r, kind, given)}
+	p, err := r.View.Provider(none.Account, kind, none.Name)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, err
+	}
+	arn, f := none.ARN(r.Partition), gate.Facts{}
+	if err == nil {
+		f.Tags = p.Tags
+		r.Resource(arn, providerType(kind))
+	}
+	if denied := allowIdentity(r, arn, f); denied != nil {
+		return nil, denied
+	}
+	return p, gate.NotFound(err, "There is no %s %s.", kind, kms.Printable(none.Name))
+}
+
+func providerType(kind string) string {
+	if kind == kms.ProviderOIDC {
+		return typeOIDCProvider
+	}
+	return typeTrustAnchor
+}
+
+// providerAnswer is the answer that carries a provider.
+func providerAnswer(r *gate.Request, p *kms.Provider) any {
+	if p.Type == kms.ProviderOIDC {
+		return &kms.OIDCProviderAnswer{Provider: oidcEntry(r, p)}
+	}
+	return &kms.TrustAnchorAnswer{TrustAnchor: anchorEntry(r, p), Warnings: missingRoles(r, p)}
+}
+
+// missingRoles names the roles of an anchor's mappings that there are not: it may be made before them, or be misspelled.
+func missingRoles(r *gate.Request, p *kms.Provider) (warnings []string) {
+	for _, m := range p.Mappings {
+		_, err := r.View.Identity(p.Account, kms.IdentityKey(kms.TypeRole, m.Role))
+		text := "There is no role " + m.Role + ": the client certificates that are mapped to it are refused."
+		if errors.Is(err, catalog.ErrNotFound) && !slices.Contains(warnings, text) {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings
+}
+
+func oidcEntry(r *gate.Request, p *kms.Provider) kms.OIDCProviderEntry {
+	return kms.OIDCProviderEntry{ARN: p.ARN(r.Partition), URL: p.URL, ClientIDList: p.Audiences, CACertificate: p.CA, JWKS: p.Keys, CreatedAt: kms.Time(p.Created),
+		ThumbprintList: p.Thumbprints, Tags: p.Tags}
+}
+
+func anchorEntry(r *gate.Request, p *kms.Provider) kms.TrustAnchorEntry {
+	return kms.TrustAnchorEntry{Name: p.Name, ARN: p.ARN(r.Partition), Certificate: p.CA, Mappings: p.Mappings, CreatedAt: kms.Time(p.Created)}
+}
+
+// newProvider writes a provider that was not there, within the account's limit.
+func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
+	p.Schema, p.Account, p.Created = 1, r.Scope.Account, r.LogNow()
+	arn := p.ARN(r.Partition)
+	if err := allowNew(r, arn, p.Tags); err != nil {
+		return nil, err
+	}
+	r.Resource(arn, providerType(p.Type))
+	ids := r.View.IDs()
+	ref, scope := ids.Provider(p.Account, p.Type, p.Name), ids.ProvidersOf(p.Account)
+	c := &gate.Change{Event: "provider.created"}
+	_, err := r.View.Provider(p.Account, p.Type, p.Name)
+	if err := c.Absent(err, ref, "The %s %s exists already.", p.Type, p.Name); err != nil {
+		return nil, err
+	}
+	if err := c.Room(r, scope, maxProviders, "The account", "identity providers"); err != nil {
+		return nil, err
+	}
+	c.Answer = providerAnswer(r, p)
+	return c, c.Put(r, ref, p, scope)
+}
+
+// Replays for changes that return the provider, and for changes with an empty response.
+var (
+	replayProvider   = gate.Replay(replayedProvider, providerAnswer)
+	replayNoProvider = gate.Replay(replayedProvider, gate.Nothing)
+)
+
+func replayedProvider(r *gate.Request, rs *gate.Records) (*kms.Provider, error) {
+	p, err := gate.Record[kms.Provider](rs, fsm.KindProvider)
+	if err != nil {
+		return nil, err
+	}
+	r.Resource(p.ARN(r.Partition), providerType(p.Type))
+	f := gate.Facts{Tags: p.Tags}
+	if r.Op.Created { // it had none then
+		f.Tags = nil
+	}
+	return p, allowIdentity(r, p.ARN(r.Partition), f)
+}
+
+func getProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (any, error) {
+	return func(r *gate.Request, q *kms.ProviderRequest) (any, error) {
+		p, err := provider(r, kind, q.Provider)
+		if err != nil {
+			return nil, err
+		}
+		return providerAnswer(r, &p.Provider), nil
+	}
+}
+
+func deleteProvider(kind string) func(*gate.Request, *kms.ProviderRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.ProviderRequest) (*gate.Change, error) {
+		p, err := provider(r, kind, q.Provider)
+		if err != nil {
+			return nil, err
+		}
+		c := &gate.Change{Event: "provider.deleted", Guards: []fsm.Guard{p.Guard()}, Answer: &kms.Empty{}}
+		return c, c.Delete(r, fsm.Ref{Kind: fsm.KindProvider, ID: p.Record}, &p.Provider)
+	}
+}
+
+// oidcProvider is a provider as package oidc checks it.
+func oidcProvider(p *kms.Provider) *oidc.Provider {
+	return &oidc.Provider{Owner: p.Account, Issuer: p.URL, Audiences: p.Audiences, CA: p.CA, Keys: p.Keys}
+}
+
+func checkOIDC(r *gate.Request, p *kms.Provider) error {
+	if err := oidcProvider(p).Check(r.LoopbackIssuers); err != nil {
+		return kms.Errorf(kms.CodeValidation, "%s", err.Error())
+	}
+	return nil
+}
+
+// issuerName is what an issuer is called: its URL without the scheme.
+func issuerName(url string) string {
+	_, name, found := strings.Cut(url, "://")
+	if !found {
+		return url
+	}
+	return name
+}
+
+// takeIssuer takes the members that say who the issuer is and how its keys are known.
+func takeIssuer(r *gate.Request, m *validate.Member, _ reflect.Value) error {
+	q := r.Call.Request.(*kms.CreateOIDCProviderRequest)
+	r.Note("url", kms.Printable(q.URL))
+	return cmp.Or(checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS}), wholeBundle(q.CACertificate))
+}
+
+// wholeBundle refuses new CA certificates of which one is damaged: it would be skipped without a word.
+func wholeBundle(pems string) error {
+	if _, err := text.WholePEM([]byte(pems)); err != nil {
+		return kms.Errorf(kms.CodeValidation, "The bundle of CA certificates %v.", err)
+	}
+	return nil
+}
+
+func createOIDC(r *gate.Request, q *kms.CreateOIDCProviderRequest) (*gate.Change, error) {
+	return newProvider(r, &kms.Provider{Type: kms.ProviderOIDC, Name: issuerName(q.URL), URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS,
+		Thumbprints: q.ThumbprintList, Tags: q.Tags})
+}
+
+func listOIDC(r *gate.Request, _ *kms.Empty) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	answer := &kms.ListOIDCProvidersAnswer{Providers: []kms.OIDCProviderEntry{}}
+	for _, p := range r.View.Providers(r.Scope.Account, kms.ProviderOIDC) {
+		answer.Providers = append(answer.Providers, oidcEntry(r, &p.Provider))
+	}
+	return answer, nil
+}
+
+// editProvider changes a named provider in one step: who logs in meanwhile is judged by the old or by the new one.
+func editProvider(r *gate.Request, kind, given string, edit func(*kms.Provider) error) (*gate.Change, error) {
+	old, err := provider(r, kind, given)
+	if err != nil {
+		return nil, err
+	}
+	p := old.Provider
+	if err := edit(&p); err != nil {
+		return nil, err
+	}
+	c := &gate.Change{Event: "provider.changed", Guards: []fsm.Guard{old.Guard()}, Answer: providerAnswer(r, &p)}
+	return c, c.Put(r, fsm.Ref{Kind: fsm.KindProvider, ID: old.Record}, &p, r.View.IDs().ProvidersOf(p.Account))
+}
+
+// editOIDC changes a named issuer for an operation that answers nothing.
+func editOIDC(r *gate.Request, given string, edit func(*kms.Provider) error) (*gate.Change, error) {
+	c, err := editProvider(r, kms.ProviderOIDC, given, edit)
+	if err != nil {
+		return nil, err
+	}
+	c.Answer = &kms.Empty{}
+	return c, nil
+}
+
+func checkUpdateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) error {
+	if q.CACertificate == nil && q.JWKS == nil {
+		return kms.Errorf(kms.CodeValidation, "There is nothing to change: give ca_certificate or jwks.")
+	}
+	r.NoteTrue("replacesCACertificate", q.CACertificate != nil)
+	r.NoteTrue("replacesJWKS", q.JWKS != nil)
+	return nil
+}
+
+// mayReplace asks for the rights to delete a provider and to make it anew, with its tags, beside the one to update it: policies that
+// deny one of these mean that whose word the account takes stays as it is.
+func mayReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation) error {
+	arn := p.ARN(r.Partition)
+	err := r.Allow(&auth.Query{Action: remove.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Tags: p.Tags})
+	if err != nil {
+		return err
+	}
+	return r.Allow(&auth.Query{Action: create.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Asks: &kms.CreateOIDCProviderRequest{Tags: p.Tags}})
+}
+
+func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change, error) {
+	return editProvider(r, kms.ProviderOIDC, q.Provider, func(p *kms.Provider) error {
+		if err := mayReplace(r, p, kms.OpDeleteOIDCProvider, kms.OpCreateOIDCProvider); err != nil {
+			return err
+		}
+		if q.CACertificate != nil {
+			p.CA = *q.CACertificate
+			if err := wholeBundle(p.CA); err != nil {
+				return err
+			}
+		}
+		if q.JWKS != nil {
+			p.Keys = *q.JWKS
+		}
+		return checkOIDC(r, p)
+	})
+}
+
+func addClientID(r *gate.Request, q *kms.ClientIDRequest) (*gate.Change, error) {
+	return editOIDC(r, q.Provider, func(p *kms.Provider) error {
+		if !slices.Contains(p.Audiences, q.ClientID) {
+			p.Audiences = append(slices.Clone(p.Audiences), q.ClientID)
+		}
+		return checkOIDC(r, p)
+	})
+}
+
+func removeClientID(r *gate.Request, q *kms.ClientIDRequest) (*gate.Change, error) {
+	return editOIDC(r, q.Provider, func(p *kms.Provider) error {
+		p.Audiences = slices.DeleteFunc(slices.Clone(p.Audiences), func(id string) bool { return id == q.ClientID })
+		return checkOIDC(r, p)
+	})
+}
+
+func updateThumbprint(r *gate.Request, q *kms.UpdateThumbprintRequest) (*gate.Change, error) {
+	return editOIDC(r, q.Provider, func(p *kms.Provider) error {
+		p.Thumbprints = q.ThumbprintList
+		return nil
+	})
+}
+
+func tagProvider(r *gate.Request, q *kms.TagProviderRequest) (*gate.Change, error) {
+	return editOIDC(r, q.Provider, func(p *kms.Provider) error { return setTags(&p.Tags, q.Tags) })
+}
+
+func untagProvider(r *gate.Request, q *kms.UntagProviderRequest) (*gate.Change, error) {
+	return editOIDC(r, q.Provider, func(p *kms.Provider) error {
+		dropTags(&p.Tags, q.TagKeys)
+		return nil
+	})
+}
+
+// takeMappings refuses what maps no certificate to a role, and notes the others.
+func takeMappings(r *gate.Request, m *validate.Member, v reflect.Value) error {
+	all := v.Interface().([]kms.CertificateMapping)
+	if err := m.Shape.Length(m.Name, len(all)); err != nil {
+		return err
+	}
+	for _, m := range all {
+		if err := role.name.Refuse("role", m.Role); err != nil {
+			return err
+		}
+		asked := 0
+		for _, pattern := range []string{m.CommonName, m.Unit, m.DNSName, m.URI, m.Email} {
+			if pattern != "" {
+				asked++
+			}
+			if err := validate.Named("MappingText").Refuse("mappings", pattern); err != nil {
+				return err
+			}
+		}
+		if asked == 0 {
+			return kms.Errorf(kms.CodeValidation, "A mapping says which certificates it is for: by common_name, organizational_unit, dns_name, uri or email.")
+		}
+	}
+	noteMappings(r, all)
+	return nil
+}
+
+func checkUpdateAnchor(r *gate.Request, q *kms.UpdateTrustAnchorRequest) error {
+	if q.Certificate == "" && len(q.Mappings) == 0 {
+		return kms.Errorf(kms.CodeValidation, "There is nothing to change: give certificate or mappings.")
+	}
+	r.NoteTrue("replacesCertificate", q.Certificate != "")
+	return nil
+}
+
+func updateAnchor(r *gate.Request, q *kms.UpdateTrustAnchorRequest) (*gate.Change, error) {
+	return editProvider(r, kms.ProviderTrustAnchor, q.Provider, func(p *kms.Provider) error {
+		if err := mayReplace(r, p, kms.OpDeleteTrustAnchor, kms.OpCreateTrustAnchor); err != nil {
+			return err
+		}
+		if q.Certificate != "" {
+			p.CA = q.Certificate
+		}
+		if len(q.Mappings) > 0 {
+			p.Mappings = q.Mappings
+		}
+		return nil
+	})
+}
+
+func noteMappings(r *gate.Request, all []kms.CertificateMapping) {
+	entries := make([]audit.Pair, len(all))
+	for i, m := range all {
+		entries[i] = audit.Members("", audit.Texts("role", m.Role, "commonName", m.CommonName, "organizationalUnit", m.Unit, "dnsName", m.DNSName, "uri", m.URI, "email", m.Email)...)
+	}
+	r.NoteEntries("mappings", entries)
+}
+
+// takeAuthorities refuses what is not one or more certificates of authorities, in PEM (RFC 7468).
+func takeAuthorities(_ *gate.Request, _, pems string) error {
+	bad := kms.Errorf(kms.CodeValidation, "A trust anchor has one or more certificates of certificate authorities in PEM, at most %d of one subject, %d bytes at most.", maxOfOneName, maxAnchorPEM)
+	if len(pems) > maxAnchorPEM {
+		return bad
+	}
+	blocks, err := text.PEM([]byte(pems))
+	if err != nil {
+		return bad
+	}
+	n := 0
+	seen := map[string]int{}
+	for rest := blocks; ; n++ {
+		var block *pem.Block
+		if block, rest = pem.Decode(rest); block == nil {
+			if strings.TrimSpace(string(rest)) != "" || n == 0 {
+				return bad
+			}
+			return wholeBundle(pems)
+		}
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil || block.Type != "CERTIFICATE" || !cert.IsCA || !cert.BasicConstraintsValid || seen[string(cert.RawSubject)] == maxOfOneName {
+			return bad
+		}
+		seen[string(cert.RawSubject)]++
+	}
+}
+
+func createAnchor(r *gate.Request, q *kms.CreateTrustAnchorRequest) (*gate.Change, error) {
+	return newProvider(r, &kms.Provider{Type: kms.ProviderTrustAnchor, Name: q.Name, CA: q.Certificate, Mappings: q.Mappings})
+}
+
+func listAnchors(r *gate.Request, _ *kms.Empty) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	answer := &kms.ListTrustAnchorsAnswer{TrustAnchors: []kms.TrustAnchorEntry{}}
+	for _, p := range r.View.Providers(r.Scope.Account, kms.ProviderTrustAnchor) {
+		answer.TrustAnchors = append(answer.TrustAnchors, anchorEntry(r, &p.Provider))
+	}
+	return answer, nil
+}

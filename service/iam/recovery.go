@@ -1,0 +1,71 @@
+package iam
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// NewRootAccessKey gives the root of an account an access key, for callers with a threshold of the cluster's key shares. It takes the
+// place of all that the root had: one that is lost may have been found. The caller wipes the secret. Errors are those of
+// seal.Barrier.Prove, and CodeSealed.
+func NewRootAccessKey(ctx context.Context, s *gate.Gate, account string, shares []string) (id string, sec secret.Bytes, err error) {
+	r, err := s.Background(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	defer r.Release()
+	if id, sec, err = auth.NewAccessKey(rand.Reader); err != nil {
+		return "", nil, err
+	}
+	done, err := r.Commit(ctx, func() (*gate.Change, error) { return replaceRootKeys(r, account, shares, id, sec) })
+	if err != nil || !done {
+		sec.Wipe()
+		return "", nil, err
+	}
+	return id, sec, nil
+}
+
+// replaceRootKeys decides on the view whether the shares are the present ones, and guards that.
+func replaceRootKeys(r *gate.Request, account string, shares []string, id string, sec secret.Bytes) (*gate.Change, error) {
+	config, guard, err := r.View.SealConfig()
+	if err != nil {
+		return nil, err
+	}
+	if err := r.View.Barrier().Prove(config, shares); err != nil {
+		return nil, err
+	}
+	root, err := r.View.Identity(account, kms.IdentityKey(kms.TypeRoot, ""))
+	if err != nil {
+		return nil, gate.NotFound(err, "The account has no root.")
+	}
+	ids := r.View.IDs()
+	scope := ids.CredentialsOf(root.Account, root.ID)
+	c := &gate.Change{Event: "access_key.recovered", Guards: []fsm.Guard{guard, root.Guard()}, Below: []fsm.ScopeGuard{r.View.Unchanged(scope)}}
+	for _, old := range r.View.Credentials(root.Account, root.ID) {
+		if err := dropAccessKey(r, c, old); err != nil {
+			return nil, err
+		}
+	}
+	return c, c.Put(r, ids.Credential(id), &kms.Credential{Schema: 1, AccessKeyID: id, Account: root.Account, Identity: root.ID, Holder: root.Key(), Secret: kms.Sensitive(sec), Created: r.LogNow()}, scope)
+}
+
+// dropAccessKey deletes an access key and what is known of its use. No secret is left in the tombstone.
+func dropAccessKey(r *gate.Request, c *gate.Change, old *catalog.Credential) error {
+	body := old.Credential
+	body.Secret = nil
+	use := r.View.IDs().AccessKeyUsage(old.Account, old.AccessKeyID)
+	c.Guard(old.Guard(), r.View.Guard(use))
+	if r.View.Has(use) {
+		if err := c.Delete(r, use, catalog.AccessKeyUse{}.Usage(old)); err != nil {
+			return err
+		}
+	}
+	return c.Delete(r, fsm.Ref{Kind: fsm.KindCredential, ID: old.Record}, &body)
+}

@@ -1,0 +1,454 @@
+package iam
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/fairqueue"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+// Sessions of roles are stateless: the token is all there is of one, so a login writes nothing, and any unsealed node
+// takes it. https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRole.html
+
+const (
+	defaultDuration = 3600
+	maxChained      = 3600  // seconds that a session lasts that another session's caller asked for
+	defaultOwn      = 43200 // seconds that a user's own session lasts
+	maxRootOwn      = 3600
+
+	tagSession = "sts:TagSession" // what a trust policy allows besides, for a session with tags
+)
+
+func sessionUses(all map[*kms.Operation]*gate.Use) {
+	l := &logins{fairqueue.NewTurns(64, 8), fairqueue.NewTurns(64, 4)}
+	all[kms.OpAssumeRole] = gate.Reading(nil, assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity] = gate.Reading(nil, l.assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Reading(nil, l.finishSignIn, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements)))
+	all[kms.OpBeginSignIn] = gate.Reading(nil, l.beginSignIn)
+	all[kms.OpGetSessionToken] = gate.Reading(nil, getSessionToken, gate.Lasting, gate.Tells(tokenElements))
+}
+
+// ofAssumeRole are the condition keys of every session that is asked for, see Facts.Asks.
+func ofAssumeRole(_ *gate.Facts, q *kms.AssumeRoleRequest, name string) (policy.Values, bool) {
+	switch name {
+	case "sts:transitivetagkeys":
+		return gate.Many(q.TransitiveTagKeys)
+	case "sts:rolesessionname":
+		return gate.One(q.RoleSessionName)
+	}
+	return gate.When(name, "sts:externalid", q.ExternalID)
+}
+
+func sessionElements(_ *gate.Request, a *kms.SessionAnswer) []audit.Pair {
+	all := []audit.Pair{credentialElements(a.AccessKeyID, a.Expiration),
+		audit.Members("assumedRoleUser", audit.Texts("assumedRoleId", a.AssumedRoleID, "arn", a.AssumedRoleARN)...)}
+	if a.PackedPolicySize > 0 {
+		all = append(all, audit.Int("packedPolicySize", int64(a.PackedPolicySize)))
+	}
+	return append(all, audit.Texts("subjectFromWebIdentityToken", a.Subject, "provider", a.Provider, "audience", a.Audience)...)
+}
+
+func tokenElements(_ *gate.Request, a *kms.SessionTokenAnswer) []audit.Pair {
+	return []audit.Pair{credentialElements(a.AccessKeyID, a.Expiration)}
+}
+
+// credentialElements tell which credentials were given, and leave out the secret and the token.
+func credentialElements(id string, until time.Time) audit.Pair {
+	return audit.Members("credentials", audit.Texts("accessKeyId", id, "expiration", audit.Stamp(until))...)
+}
+
+// logins are web identities that are being verified: an issuer that is slow must not take every place, nor one account all.
+type logins struct {
+	fairqueue.Turns
+	browsers fairqueue.Turns // that wait for an identity provider
+}
+
+// wanted is what a session is asked to be.
+type wanted struct {
+	role     string // ARN
+	name     string
+	duration *int
+	policy   kms.PolicyDocument
+	policies []string
+	tags     map[string]string
+}
+
+func takeRole(r *gate.Request, member, arn string) error {
+	r.Note(member, kms.Printable(arn))
+	_, _, err := parseRole(r, arn)
+	return err
+}
+
+// takeSessionName takes no name of a client certificate that asks for its own role: it has one, the serial number.
+func takeSessionName(r *gate.Request, m *validate.Member, v reflect.Value) error {
+	if v.String() == "" && isCertificates(r, gate.MemberOf[string](r.Call.Request, "RoleARN")) {
+		return nil
+	}
+	return gate.TakeShape(r, m, v)
+}
+
+func takeSessionPolicy(r *gate.Request, member, text string) error {
+	if n := utf8.RuneCountInString(text); n > auth.MaxSessionPolicy {
+		return kms.Errorf(kms.CodeLimitExceeded, "A session policy has at most %d characters.", auth.MaxSessionPolicy)
+	}
+	document := kms.PolicyDocument(text)
+	_, err := gate.ParsePolicy(policy.IdentityPolicy, document)
+	if err == nil {
+		r.NoteDocument(member, document)
+	}
+	return err
+}
+
+// parseRole returns the account and name of a role's ARN.
+func parseRole(r *gate.Request, arn string) (account, name string, err error) {
+	p := strings.SplitN(arn, ":", 6)
+	if len(p) == 6 && p[0] == "arn" && p[1] == r.Partition && p[2] == "iam" && p[3] == "" && validate.AccountID(p[4]) == nil && strings.HasPrefix(p[5], "role/") {
+		if name = policyNameOf(arn); role.name.Refuse("roleArn", name) == nil {
+			return p[4], name, nil
+		}
+	}
+	return "", "", kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a role.", kms.Printable(arn))
+}
+
+func takeTransitive(r *gate.Request, m *validate.Member, v reflect.Value) error {
+	keys := v.Interface().([]string)
+	if err := checkTransitive(r.Call.Request.(*kms.AssumeRoleRequest).Tags, keys); err != nil {
+		return err
+	}
+	gate.NoteList(r, m.Name, keys)
+	return nil
+}
+
+// checkTransitive refuses keys that are not those of the tags.
+func checkTransitive(tags map[string]string, keys []string) error {
+	if len(keys) > gate.MaxTags {
+		return kms.Errorf(kms.CodeInvalidTag, "Too many transitive tag keys")
+	}
+	for _, key := range keys {
+		if _, ok := tags[key]; !ok {
+			return kms.Errorf(kms.CodeInvalidTag, "The specified transitive tag key must be included in the requested tags.")
+		}
+	}
+	return nil
+}
+
+// assumeRole asks the role's trust policy and, unless that names the caller itself, the caller's policies too. A client
+// certificate may have a session of the role that it is unless a policy denies it. What is not there is refused in the same words.
+func assumeRole(r *gate.Request, q *kms.AssumeRoleRequest) (any, error) {
+	w := wanted{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, q.Tags}
+	asks, err := inherit(r, *q)
+	if err != nil {
+		return nil, err
+	}
+	i, err := roleByARN(r, w.role)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case i == nil:
+	case w.name != "" && mayAssume(r, i, "sts:AssumeRole", asks) == nil:
+		if len(asks.Tags) > 0 && mayAssume(r, i, tagSession, asks) != nil {
+			return nil, r.Denied(tagSession, w.role)
+		}
+		return issue(r, i, w, &auth.Session{Issuer: r.Principal.ARN, Tags: asks.Tags, Transitive: asks.TransitiveTagKeys})
+	case isCertificates(r, w.role) && len(q.Tags) == 0 && !deniesLasting(r, i, *q):
+		return lastingSession(r, i, w)
+	}
+	return nil, r.Denied("sts:AssumeRole", w.role)
+}
+
+// inherit adds the transitive tags of the caller's session to those that are asked for. Policies see both as asked for.
+func inherit(r *gate.Request, q kms.AssumeRoleRequest) (*kms.AssumeRoleRequest, error) {
+	if s := r.Principal.Session; s != nil && len(s.Transitive) > 0 {
+		tags := s.Inherited()
+		r.NoteMap("incomingTransitiveTags", tags)
+		maps.Copy(tags, q.Tags)
+		if len(tags) != len(s.Transitive)+len(q.Tags) || gate.CheckCases(tags) != nil {
+			return nil, kms.Errorf(kms.CodeInvalidTag, "One of the specified tag keys is that of a transitive tag of the calling session, which cannot be set again.")
+		}
+		if len(tags) > gate.MaxTags {
+			return nil, kms.Errorf(kms.CodeInvalidTag, "Too many tags, with the transitive ones of the calling session")
+		}
+		q.Tags, q.TransitiveTagKeys = tags, slices.Concat(s.Transitive, q.TransitiveTagKeys)
+	}
+	if len(q.TransitiveTagKeys) > 0 {
+		return &q, r.View.Allow(level.SessionTags)
+	}
+	return &q, nil
+}
+
+// mayAssume asks the gate about a role, whose trust policy is its resource-based policy.
+func mayAssume(r *gate.Request, i *catalog.Identity, action string, asks *kms.AssumeRoleRequest) error {
+	if i.TrustPolicy() == nil {
+		return r.Denied(action, i.ARN(r.Partition))
+	}
+	return r.Allow(assumption(r, i, action), gate.Facts{Asks: asks, Tags: i.Tags})
+}
+
+func assumption(r *gate.Request, i *catalog.Identity, action string) *auth.Query {
+	return &auth.Query{Action: action, Resource: i.ARN(r.Partition), ResourceAccount: i.Account, Policy: i.TrustPolicy()}
+}
+
+// roleByARN returns a role of any account that is there and not disabled, nil when there is none.
+func roleByARN(r *gate.Request, arn string) (*catalog.Identity, error) {
+	account, name, err := parseRole(r, arn)
+	if err != nil {
+		return nil, err
+	}
+	i, err := r.View.Identity(account, kms.IdentityKey(kms.TypeRole, name))
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if a, err := r.View.Account(account); err != nil || a.Disabled || i.Disabled || i.ARN(r.Partition) != arn {
+		return nil, nil
+	}
+	return i, nil
+}
+
+// issue makes the session of a role that the caller may assume.
+func issue(r *gate.Request, i *catalog.Identity, w wanted, s *auth.Session) (any, error) {
+	seconds := gate.OrElse(w.duration, defaultDuration)
+	if r.Principal.Type == auth.TypeAssumedRole && s.Issuer == r.Principal.ARN && seconds > maxChained { // as AWS words it
+		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
+	}
+	if highest := int(i.MaxSession); seconds > highest {
+		return nil, kms.Errorf(kms.CodeValidation, "The requested DurationSeconds exceeds the %d seconds that sessions of this role may last.", highest)
+	}
+	for _, arn := range w.policies {
+		if r.Principal.Account != i.Account || r.Principal.Type == auth.TypeWebIdentity {
+			break // what there is in the account is not told; without the policy the session may do nothing
+		}
+		p, err := r.View.ManagedPolicy(i.Account, policyNameOf(arn))
+		if err != nil || p.ARN(r.Partition) != arn {
+			return nil, kms.Errorf(kms.CodeMalformedPolicy, "There is no policy %s in the account of the role.", kms.Printable(arn))
+		}
+	}
+	if i.ValidFrom > r.LogNow()+auth.IssuedAhead {
+		return nil, kms.Errorf(kms.CodeConflict, "The sessions of this role were revoked by clocks that were ahead, "+
+			"up to %s. Revoke them again with right clocks: 'lockstep role revoke-sessions %s'.",
+			audit.Stamp(kms.Time(i.ValidFrom)), i.Name)
+	}
+	s.Role, s.RoleID, s.Generation, s.Name = i.Name, i.ID, i.Generation, w.name
+	s.Policy, s.PolicyARNs = string(w.policy), w.policies
+	// A key may be given twice.
+	s.Transitive = slices.Compact(slices.Sorted(slices.Values(s.Transitive)))
+	c, err := credentials(r, s, i.Account, seconds, i.ValidFrom) // the node that revoked sessions may have been ahead of this one
+	if err != nil {
+		return nil, err
+	}
+	arn := "arn:" + r.Partition + ":sts::" + i.Account + ":assumed-role/" + i.Name + "/" + s.Name
+	r.Resource(i.ARN(r.Partition), role.resource)
+	return &kms.SessionAnswer{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken,
+		Expiration: c.Expiration, AssumedRoleARN: arn, AssumedRoleID: i.ID + ":" + s.Name,
+		PackedPolicySize: 100 * (len(s.Policy) + len(strings.Join(s.PolicyARNs, ""))) / auth.MaxSessionToken}, nil
+}
+
+// credentials completes a session that says what it is, and seals it. It is issued now, or at the earliest time that counts, and
+// ends after seconds, or earlier if s.Expires is set.
+func credentials(r *gate.Request, s *auth.Session, account string, seconds int, earliest int64) (*kms.SessionTokenAnswer, error) {
+	id, sec, err := auth.NewSessionKey(rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	defer sec.Wipe()
+	now := max(r.LogNow(), earliest)
+	s.Schema, s.AccessKeyID, s.Secret, s.Account = 1, id, kms.Sensitive(sec), account
+	end := now + int64(seconds)*1000
+	if s.Expires != 0 {
+		end = min(end, s.Expires)
+	}
+	s.Issued, s.Expires = now, end
+	token, err := r.View.SealSession(s)
+	if err != nil {
+		return nil, err
+	}
+	if len(token) > auth.MaxSessionToken {
+		return nil, kms.Errorf(kms.CodeLimitExceeded, "The session's policies and tags take %d%% of what a token may carry.", 100*len(token)/auth.MaxSessionToken)
+	}
+	return &kms.SessionTokenAnswer{AccessKeyID: id, SecretAccessKey: kms.SensitiveString(sec), SessionToken: kms.SensitiveString(token), Expiration: kms.Time(s.Expires)}, nil
+}
+
+// getSessionToken makes a session of the user or root that calls. It is worth what the access key is that signed the
+// request: it ends when that is deleted or disabled, or its user.
+func getSessionToken(r *gate.Request, q *kms.GetSessionTokenRequest) (any, error) {
+	if isCertificates(r, r.Principal.Role) {
+		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with a client certificate: AssumeRole of its role, %s, answers credentials", r.Principal.Role)
+	}
+	if r.Principal.Session != nil {
+		return nil, kms.Errorf(kms.CodeAccessDenied, "Cannot call GetSessionToken with session credentials")
+	}
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	seconds := gate.OrElse(q.DurationSeconds, defaultOwn)
+	if r.Principal.Type == kms.TypeRoot {
+		seconds = min(seconds, maxRootOwn) // as at AWS, which refuses nothing here
+	}
+	s := &auth.Session{OfKey: r.Principal.AccessKeyID}
+	if r.Call.Door == kms.ConsoleDoor {
+		s.Issuer = kms.ConsoleDoor
+	}
+	return credentials(r, s, r.Principal.Account, seconds, 0)
+}
+
+// assumeRole takes a token of an issuer that the role's account trusts in place of an identity. Until its
+// signature is verified the caller is nobody, and learns nothing of the account.
+func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityRequest) (any, error) {
+	w := wanted{q.RoleARN, q.RoleSessionName, q.DurationSeconds, q.Policy, q.PolicyARNs, nil}
+	account, _, err := parseRole(r, q.RoleARN)
+	if err != nil {
+		return nil, err
+	}
+	p, claims, err := l.verify(r, account, string(q.WebIdentityToken))
+	if err != nil {
+		return nil, err
+	}
+	r.Principal = &auth.Principal{Account: account, ARN: p.ARN(r.Partition), UserID: p.Name + ":" + kms.Printable(webAudience(claims)) + ":" + kms.Printable(claims.Subject), Name: kms.Printable(claims.Subject),
+		Type: auth.TypeWebIdentity, Federated: p.ARN(r.Partition)}
+	r.Scope.Account = account // whose record it is
+	i, err := roleByARN(r, w.role)
+	if err != nil {
+		return nil, err
+	}
+	refused := func(format string, args ...any) error {
+		return because(kms.Errorf(kms.CodeAccessDenied, "Not authorized to perform sts:AssumeRoleWithWebIdentity"), format, args...)
+	}
+	if i == nil {
+		return nil, refused("The role %s is not there, or it or its account is disabled.", w.role)
+	}
+	if i.TrustPolicy() == nil {
+		return nil, refused("The trust policy of %s cannot be read.", w.role)
+	}
+	asks := &kms.AssumeRoleRequest{RoleARN: w.role, RoleSessionName: w.name}
+	untagged := ""
+	if t := claims.Tags; t != nil {
+		if untagged = ignoresTags(r, i); untagged == "" {
+			asks.Tags, asks.TransitiveTagKeys = t.Tags, t.Transitive
+			if err := checkWebTags(t); err != nil {
+				return nil, refused("The token's session tags are not accepted: %v", err)
+			}
+			r.NoteMap("principalTags", t.Tags)
+			gate.NoteList(r, "transitiveTagKeys", t.Transitive)
+		}
+	}
+	web := factsOf(p.Name, claims)
+	for _, action := range []string{r.Op.Action, tagSession} {
+		if action == tagSession && len(asks.Tags) == 0 {
+			break
+		}
+		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()}, gate.Facts{Asks: asks, Tags: i.Tags, Known: web})
+		if kms.CodeOf(err) == kms.CodeAccessDenied {
+			return nil, refused("The trust policy of %s does not allow %s to %s's subject %+.100q.", i.Name, action, p.Name, claims.Subject)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if untagged != "" {
+		r.Logger.InfoContext(r.Ctx, "the session tags of a web identity are left out", "role", w.role, "reason", untagged)
+	}
+	answer, err := issue(r, i, w, &auth.Session{Issuer: p.ARN(r.Partition), Federated: p.ARN(r.Partition), Subject: claims.Subject, Tags: asks.Tags, Transitive: asks.TransitiveTagKeys})
+	if err != nil {
+		return nil, err
+	}
+	made := answer.(*kms.SessionAnswer)
+	made.Subject, made.Provider, made.Audience = claims.Subject, p.ARN(r.Partition), webAudience(claims)
+	return made, nil
+}
+
+// ignoresTags returns why the session tags of tokens do not count for a role, "" when they do. A trust policy that does not speak of
+// them is one from before they counted: its logins go on without. One that does decides on them.
+func ignoresTags(r *gate.Request, i *catalog.Identity) string {
+	if !r.Principal.NamedIn(i.TrustPolicy(), tagSession) {
+		return "The trust policy has no statement that allows " + tagSession + " to the issuer's tokens."
+	}
+	if err := r.View.Allow(level.SessionTags); err != nil {
+		return kms.AsError(err).Message
+	}
+	return ""
+}
+
+// checkWebTags refuses the tags that AWS STS refuses.
+func checkWebTags(t *oidc.SessionTags) error {
+	if t.Malformed != "" {
+		return kms.Errorf(kms.CodeInvalidTag, "%s is not one text", kms.Printable(t.Malformed))
+	}
+	return cmp.Or(gate.CheckTags(t.Tags), checkTransitive(t.Tags, t.Transitive))
+}
+
+// verify verifies a token against the provider of an account that issued it.
+func (l *logins) verify(r *gate.Request, account, token string) (*catalog.Provider, *oidc.Claims, error) {
+	// Whatever is wrong with the token, the answer is one: another would tell strangers which issuers an account trusts.
+	nobody := kms.Errorf(kms.CodeInvalidIdentityToken, "The token is not accepted: its issuer is not trusted by the role's account, its audience is another, it has expired, or its signature is wrong.")
+	if !l.Enter(account) {
+		return nil, nil, kms.Errorf(kms.CodeThrottled, "The node is verifying as many tokens as it may; try again later.").RetryIn(time.Second)
+	}
+	defer l.Leave(account)
+	issuer, err := oidc.Peek(token)
+	if err != nil {
+		return nil, nil, because(nobody, "%v", err)
+	}
+	p, err := r.View.Provider(account, kms.ProviderOIDC, issuerName(issuer))
+	if err != nil || p.URL != issuer || r.OIDC == nil {
+		return nil, nil, because(nobody, "The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
+	}
+	claims, err := r.OIDC.Verify(r.Ctx, oidcProvider(&p.Provider), token)
+	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // nothing is wrong with the token
+		return nil, nil, because(kms.Errorf(kms.CodeIssuerUnreachable, "The issuer of the token cannot be reached, or does not answer with its keys; try again."), "%v", err)
+	}
+	if err != nil {
+		return nil, nil, because(nobody, "%v", err)
+	}
+	return p, claims, nil
+}
+
+// because returns a refusal with its reason, for the log.
+func because(refusal *kms.Error, format string, args ...any) error {
+	return refusal.WithCause(&auth.Failure{Reason: fmt.Sprintf(format, args...)})
+}
+
+// factsOf are the claims of a web identity as condition keys, "ISSUER:CLAIM".
+// https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_iam-condition-keys.html#condition-keys-wif
+func factsOf(issuer string, c *oidc.Claims) gate.Known {
+	w := make(gate.Known, len(c.Strings)+4)
+	set := func(claim string, values []string) { w[strings.ToLower(issuer+":"+claim)] = values }
+	for _, claim := range slices.Backward(slices.Sorted(maps.Keys(c.Strings))) { // of those that differ in case only the first counts
+		set(claim, c.Strings[claim])
+	}
+	set("sub", []string{c.Subject})
+	set("aud", c.Audience)
+	if c.AuthorizedParty != "" {
+		set("aud", []string{c.AuthorizedParty})
+	}
+	set("oaud", c.Audience)
+	set("amr", c.AMR)
+	return w
+}
+
+// webAudience is the audience that a trust policy sees: the authorized party where the token has one.
+func webAudience(c *oidc.Claims) string {
+	if c.AuthorizedParty != "" {
+		return c.AuthorizedParty
+	}
+	return strings.Join(c.Audience, ",")
+}

@@ -1,0 +1,35 @@
+package iam
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// TokenRequest is GetCallerIdentity as Vault's clients ask it: they also need to know when their credential ends.
+type TokenRequest struct {
+	Renew bool // the caller wants to go on using the credential, which is denied if it has an end
+}
+
+// Token answers a TokenRequest.
+type Token struct {
+	ARN, Name, AccessKeyID string
+	Issued, Expires        time.Time // zero unless it is a session
+}
+
+func describeToken(r *gate.Request, q *TokenRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	p := r.Principal
+	t := &Token{ARN: p.ARN, Name: cmp.Or(p.Name, "root"), AccessKeyID: p.AccessKeyID}
+	if s := p.Session; s != nil {
+		if q.Renew {
+			return nil, kms.Errorf(kms.CodeAccessDenied, "A session cannot be prolonged: log in again.")
+		}
+		t.Issued, t.Expires = kms.Time(s.Issued), kms.Time(s.Expires)
+	}
+	return t, nil
+}

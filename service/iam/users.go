@@ -1,0 +1,226 @@
+package iam
+
+import (
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+func identityUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateUser] = gate.Changing(nil, createUser, replayIdentity, gate.Tells(userElements),
+		gate.Has(permissionsBoundary, func(q *kms.CreateUserRequest) string { return q.PermissionsBoundary }))
+	all[kms.OpListUsers] = gate.Reading(nil, listUsers)
+	all[kms.OpGetUser] = gate.Reading(nil, getUser)
+	all[kms.OpGetRole] = gate.Reading(nil, getIdentity(role), naming(role))
+	all[kms.OpCreateGroup] = gate.Changing(nil, createGroup, replayIdentity, gate.Tells(groupElements))
+	all[kms.OpListGroups] = gate.Reading(nil, listGroups)
+	all[kms.OpGetGroup] = gate.Reading(nil, getGroup)
+	all[kms.OpAddUserToGroup] = gate.Changing(nil, addUserToGroup, replayMembership)
+	all[kms.OpRemoveUserFromGroup] = gate.Changing(nil, removeUserFromGroup, replayMembership)
+	all[kms.OpListGroupsForUser] = gate.Reading(nil, groupsOfUser, naming(user))
+	all[kms.OpCreateRole] = gate.Changing(checkCreateRole, createRole, replayIdentity, gate.Tells(roleElements),
+		gate.Has(permissionsBoundary, func(q *kms.CreateRoleRequest) string { return q.PermissionsBoundary }))
+	all[kms.OpListRoles] = gate.Reading(nil, listRoles)
+	all[kms.OpUpdateRole] = gate.Changing(nil, updateRole, replayIdentity)
+	all[kms.OpUpdateAssumeRolePolicy] = gate.Changing(checkTrust, updateTrust, replayIdentity)
+	all[kms.OpRevokeSessions] = gate.Changing(nil, revokeSessions, replayIdentity)
+	for _, one := range []struct {
+		s                  *identityType
+		remove, tag, untag *kms.Operation
+	}{
+		{user, kms.OpDeleteUser, kms.OpTagUser, kms.OpUntagUser},
+		{group, kms.OpDeleteGroup, nil, nil},
+		{role, kms.OpDeleteRole, kms.OpTagRole, kms.OpUntagRole},
+	} {
+		all[one.remove] = gate.Changing(nil, deleteIdentity(one.s), replayDone, naming(one.s))
+		if one.tag != nil {
+			all[one.tag] = gate.Changing(nil, tagIdentity(one.s), replayDone, naming(one.s))
+			all[one.untag] = gate.Changing(nil, untagIdentity(one.s), replayDone, naming(one.s))
+		}
+	}
+}
+
+func createUser(r *gate.Request, q *kms.CreateUserRequest) (*gate.Change, error) {
+	return newIdentity(r, user, &kms.Identity{Name: q.Name, Path: q.Path, Tags: q.Tags, Boundary: q.PermissionsBoundary})
+}
+
+// getUser describes a user, or the root to itself.
+func getUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+	i, err := holder(r, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	return identityAnswer(r, &i.Identity), nil
+}
+
+func listUsers(r *gate.Request, q *kms.ListRequest) (any, error) {
+	all, marker, err := listIdentities(r, user, q)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.ListUsersAnswer{Users: all, NextMarker: marker}, nil
+}
+
+func createGroup(r *gate.Request, q *kms.CreateGroupRequest) (*gate.Change, error) {
+	return newIdentity(r, group, &kms.Identity{Name: q.Name, Path: q.Path})
+}
+
+func listGroups(r *gate.Request, q *kms.ListRequest) (any, error) {
+	all, marker, err := listIdentities(r, group, q)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.ListGroupsAnswer{Groups: all, NextMarker: marker}, nil
+}
+
+func getGroup(r *gate.Request, q *kms.IdentityListRequest) (any, error) {
+	g, err := identity(r, group, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultIdentities)
+	if err != nil {
+		return nil, err
+	}
+	users := slices.DeleteFunc(usersOf(r, g.Name), func(u *catalog.Identity) bool { return u.Key() <= p.After })
+	shown, next := paging.Cut(p, users, (*catalog.Identity).Key)
+	return &kms.GetGroupAnswer{Group: identityEntry(r, &g.Identity), Users: identityEntries(r, shown), NextMarker: next}, nil
+}
+
+// addUserToGroup writes the user, who knows its groups. The group is guarded, so that none that is deleted meanwhile has
+// a member.
+func addUserToGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, error) {
+	g, err := identity(r, group, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	return setGroups(r, g, q.UserName, "user.joined_group", func(i *kms.Identity) error {
+		if slices.Contains(i.Groups, g.Name) {
+			return nil
+		}
+		i.Groups = append(slices.Clone(i.Groups), g.Name)
+		slices.Sort(i.Groups)
+		if len(i.Groups) > maxGroupsOfUser {
+			return kms.Errorf(kms.CodeLimitExceeded, "The user %s is in %d groups, which is the limit.", i.Name, maxGroupsOfUser)
+		}
+		return nil
+	})
+}
+
+func removeUserFromGroup(r *gate.Request, q *kms.GroupMemberRequest) (*gate.Change, error) {
+	g, err := identity(r, group, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	return setGroups(r, g, q.UserName, "user.left_group", func(i *kms.Identity) error {
+		if !slices.Contains(i.Groups, g.Name) {
+			return kms.Errorf(kms.CodeNotFound, "The user %s is not in the group %s.", i.Name, g.Name)
+		}
+		i.Groups = slices.DeleteFunc(slices.Clone(i.Groups), func(name string) bool { return name == g.Name })
+		return nil
+	})
+}
+
+// setGroups changes the groups of a user, for a caller who may do it to the group.
+func setGroups(r *gate.Request, group *catalog.Identity, name, event string, edit func(*kms.Identity) error) (*gate.Change, error) {
+	old, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(kms.TypeUser, name))
+	if err != nil {
+		return nil, gate.NotFound(err, "The user with name %s cannot be found.", kms.Printable(name))
+	}
+	return editFound(r, old, event, func(c *gate.Change, i *kms.Identity) error {
+		c.Guard(group.Guard())
+		return edit(i)
+	})
+}
+
+// replayMembership answers a change of a user's groups that an earlier request made. The group authorized it.
+func replayMembership(r *gate.Request, _ *gate.Records) (any, error) {
+	q := r.Call.Request.(*kms.GroupMemberRequest)
+	if _, err := identity(r, group, q.Name); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
+		return nil, err
+	}
+	return &kms.Empty{}, nil
+}
+
+func groupsOfUser(r *gate.Request, q *kms.IdentityRequest) (any, error) {
+	u, err := identity(r, user, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	answer := &kms.ListGroupsAnswer{Groups: []kms.IdentityEntry{}}
+	for _, name := range u.Groups {
+		g, err := r.View.Identity(u.Account, kms.IdentityKey(kms.TypeGroup, name))
+		if err != nil {
+			return nil, err
+		}
+		answer.Groups = append(answer.Groups, identityEntry(r, &g.Identity))
+	}
+	return answer, nil
+}
+
+func checkCreateRole(r *gate.Request, q *kms.CreateRoleRequest) error {
+	return takeDocument(r, "assumeRolePolicyDocument", policy.TrustPolicy, q.AssumeRolePolicyDocument, maxTrust)
+}
+
+func createRole(r *gate.Request, q *kms.CreateRoleRequest) (*gate.Change, error) {
+	i := &kms.Identity{Name: q.Name, Path: q.Path, Tags: q.Tags, Boundary: q.PermissionsBoundary, Description: q.Description,
+		Trust: string(q.AssumeRolePolicyDocument), MaxSession: int32(gate.OrElse(q.MaxSessionDuration, defaultDuration))}
+	return newIdentity(r, role, i)
+}
+
+func listRoles(r *gate.Request, q *kms.ListRequest) (any, error) {
+	all, marker, err := listIdentities(r, role, q)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.ListRolesAnswer{Roles: all, NextMarker: marker}, nil
+}
+
+// editRole changes a role and answers it.
+func editRole(r *gate.Request, name, event string, edit func(*kms.Identity)) (*gate.Change, error) {
+	return editIdentity(r, role, name, event, func(c *gate.Change, i *kms.Identity) error {
+		edit(i)
+		c.Answer = identityAnswer(r, i)
+		return nil
+	})
+}
+
+func updateRole(r *gate.Request, q *kms.UpdateRoleRequest) (*gate.Change, error) {
+	return editRole(r, q.Name, "role.updated", func(i *kms.Identity) {
+		if q.Description != nil {
+			i.Description = *q.Description
+		}
+		if q.MaxSessionDuration != nil {
+			i.MaxSession = int32(*q.MaxSessionDuration)
+		}
+	})
+}
+
+func checkTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) error {
+	return takeDocument(r, "policyDocument", policy.TrustPolicy, q.PolicyDocument, maxTrust)
+}
+
+func updateTrust(r *gate.Request, q *kms.UpdateAssumeRolePolicyRequest) (*gate.Change, error) {
+	return editRole(r, q.Name, "role.trust_changed", func(i *kms.Identity) { i.Trust = string(q.PolicyDocument) })
+}
+
+// revokeSessions revokes what was issued before a time, or everything that was issued: then no clock has a say. A time to
+// come would revoke what is not issued yet.
+func revokeSessions(r *gate.Request, q *kms.RevokeSessionsRequest) (*gate.Change, error) {
+	if q.Before != nil && q.Before.UnixMilli() > r.LogNow() {
+		return nil, validate.Refusal("before", "not be in the future")
+	}
+	return editRole(r, q.Name, "role.sessions_revoked", func(i *kms.Identity) {
+		if q.Before == nil {
+			i.Generation++
+			i.ValidFrom = r.LogNow()
+		} else {
+			i.ValidFrom = max(i.ValidFrom, q.Before.UnixMilli())
+		}
+	})
+}

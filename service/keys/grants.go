@@ -1,0 +1,447 @@
+package keys
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+func grantUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateGrant] = gate.Changing(checkCreateGrant, createGrant, replayGrant, gate.Asks(ofGrant), gate.Within(narrower), gate.Tells(grantElements))
+	all[kms.OpListGrants] = gate.Reading(nil, listGrants, gate.Knows(ofGrants))
+	all[kms.OpListRetirableGrants] = gate.Reading(nil, listRetirable)
+	all[kms.OpRetireGrant] = gate.Changing(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.Nothing))
+	all[kms.OpRevokeGrant] = gate.Changing(nil, revokeGrant, gate.Replay(replayedGrant, gate.Nothing), gate.Knows(ofGrants))
+}
+
+// ofGrants is for a key of conditions that is about AWS's own services.
+func ofGrants(f *gate.Facts, name string) (policy.Values, bool) {
+	if f.Asks == nil { // a simulation knows what it is given
+		return policy.Values{}, false
+	}
+	return gate.When(name, "kms:grantisforawsresource", "false")
+}
+
+func ofGrant(f *gate.Facts, q *kms.CreateGrantRequest, name string) (policy.Values, bool) {
+	switch name {
+	case "kms:grantoperations":
+		names := make([]string, len(q.Operations))
+		for i, o := range q.Operations {
+			names[i] = string(o)
+		}
+		return gate.Many(names)
+	case "kms:granteeprincipal":
+		return gate.One(q.GranteePrincipal)
+	case "kms:retiringprincipal":
+		return gate.One(q.RetiringPrincipal)
+	case "kms:grantconstrainttype":
+		switch c := q.Constraints; {
+		case c == nil:
+		case len(c.EncryptionContextEquals) > 0:
+			return policy.One("EncryptionContextEquals"), true
+		case len(c.EncryptionContextSubset) > 0:
+			return policy.One("EncryptionContextSubset"), true
+		}
+	}
+	return ofGrants(f, name)
+}
+
+func grantElements(r *gate.Request, a *kms.CreateGrantAnswer) []audit.Pair {
+	return audit.Texts("grantId", a.GrantID, "keyId", r.KeyFound())
+}
+
+// takePrincipal refuses a text that is not the ARN of a principal.
+func takePrincipal(r *gate.Request, member, arn string) error {
+	if err := validate.Named("Principal").Length(member, len(arn)); err != nil {
+		return err
+	}
+	p := strings.SplitN(arn, ":", 6)
+	if len(p) != 6 || p[0] != "arn" || p[1] != r.Partition || p[2] != "iam" && p[2] != "sts" || p[3] != "" || validate.AccountID(p[4]) != nil ||
+		p[5] == "" || !gate.InPattern(arn, "+=,.@:/_-") {
+		return kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a principal.", kms.Printable(arn))
+	}
+	r.Note(member, arn)
+	return nil
+}
+
+func checkCreateGrant(r *gate.Request, q *kms.CreateGrantRequest) error {
+	if q.Constraints == nil {
+		return nil
+	}
+	if err := checkConstraints(q.Constraints); err != nil {
+		return err
+	}
+	noteConstraints(r, q.Constraints)
+	return nil
+}
+
+func noteConstraints(r *gate.Request, c *kms.GrantConstraints) {
+	var all []audit.Pair
+	if len(c.EncryptionContextEquals) > 0 {
+		all = append(all, audit.Pair{Key: "encryptionContextEquals", Object: c.EncryptionContextEquals})
+	}
+	if len(c.EncryptionContextSubset) > 0 {
+		all = append(all, audit.Pair{Key: "encryptionContextSubset", Object: c.EncryptionContextSubset})
+	}
+	r.Parameters = append(r.Parameters, audit.Members("constraints", all...))
+}
+
+func checkConstraints(c *kms.GrantConstraints) error {
+	if len(c.EncryptionContextEquals) > 0 && len(c.EncryptionContextSubset) > 0 {
+		return kms.Errorf(kms.CodeValidation, "A grant has one of EncryptionContextEquals and EncryptionContextSubset.")
+	}
+	for _, context := range []map[string]string{c.EncryptionContextEquals, c.EncryptionContextSubset} {
+		if err := validate.Named("ConstraintPairs").Length("constraints", len(context)); err != nil {
+			return err
+		}
+		for key, value := range context {
+			if err := cmp.Or(validate.Named("ConstraintKey").Refuse("constraints", key), validate.Named("ConstraintValue").Refuse("constraints", value)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// grantable reports whether a grant on a key can allow the operation, see
+// https://docs.aws.amazon.com/kms/latest/developerguide/grants.html
+func grantable(k *catalog.Key, o kms.GrantOperation) bool {
+	spec, known := k.Spec.Spec()
+	switch o {
+	case "CreateGrant", "RetireGrant", "DescribeKey":
+		return true
+	case "GetPublicKey":
+		return known && spec.Asymmetric
+	case "ReEncryptFrom", "ReEncryptTo", "Encrypt", "Decrypt":
+		return k.Usage == kms.EncryptDecrypt
+	case "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext":
+		return k.Spec == kms.SymmetricDefault
+	}
+	op, known := kms.OperationByName(string(o))
+	return known && op.Usage == k.Usage
+}
+
+func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "grant.created")
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range q.Operations {
+		if !grantable(k, o) {
+			return nil, kms.Errorf(kms.CodeValidation, "A grant on %s, whose key usage is %s and key spec %s, cannot allow %s.", k.ARN, k.Usage, k.Spec, o)
+		}
+	}
+	g := newGrant(r, k, q)
+	if g.Constraints != nil && (k.Spec != kms.SymmetricDefault || !slices.ContainsFunc(g.Operations, func(o kms.GrantOperation) bool { return slices.Contains(gate.Contextual, o) })) {
+		return nil, kms.Errorf(kms.CodeValidation, "Constraints on the encryption context are for cryptographic operations of symmetric encryption keys.")
+	}
+	ids := r.View.IDs()
+	ref, scope := ids.Grant(k.Scope, k.ID, uniqueGrant(r, g)), ids.GrantsOf(k.Scope, k.ID)
+	if body, err := liveGrant(r, ref); err != nil {
+		return nil, err
+	} else if body != nil {
+		g = body // the same name and parameters: the same grant
+		c.Guard(r.View.Guard(ref))
+	} else {
+		if err := c.Room(r, scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
+			return nil, err
+		}
+		c.Guard(catalog.Absent(ref))
+	}
+	if q.DryRun {
+		return nil, gate.ErrDryRun()
+	}
+	if c.Answer, err = grantAnswer(r, g); err != nil {
+		return nil, err
+	}
+	return c, c.Put(r, ref, g, scope)
+}
+
+// newGrant makes the grant that a request asks for.
+func newGrant(r *gate.Request, k *catalog.Key, q *kms.CreateGrantRequest) *kms.Grant {
+	var id [32]byte
+	rand.Read(id[:])
+	g := &kms.Grant{
+		Schema: 1, Scope: k.Scope, KeyID: k.ID, ID: hex.EncodeToString(id[:]), Name: q.Name,
+		GranteePrincipal: q.GranteePrincipal, RetiringPrincipal: q.RetiringPrincipal,
+		Operations: slices.Compact(slices.Sorted(slices.Values(q.Operations))),
+		Issuer:     r.Principal.ARN, IssuingAccount: r.RootARN(r.Principal.Account), Created: r.LogNow(),
+	}
+	if c := q.Constraints; c != nil && len(c.EncryptionContextEquals)+len(c.EncryptionContextSubset) > 0 {
+		g.Constraints = c
+	}
+	return g
+}
+
+// uniqueGrant returns what makes a grant one record: its name and parameters, or for one without a name its id.
+func uniqueGrant(r *gate.Request, g *kms.Grant) string {
+	if g.Name == "" {
+		return g.ID
+	}
+	parts := []string{g.Name, g.GranteePrincipal, g.RetiringPrincipal, g.IssuingAccount, "operations"}
+	for _, o := range g.Operations {
+		parts = append(parts, string(o))
+	}
+	if g.Constraints != nil {
+		for label, context := range map[string]map[string]string{"equals": g.Constraints.EncryptionContextEquals, "subset": g.Constraints.EncryptionContextSubset} {
+			if len(context) == 0 {
+				continue // one of the two is empty, so the order of the map is nothing
+			}
+			parts = append(parts, label)
+			for _, key := range slices.Sorted(maps.Keys(context)) {
+				parts = append(parts, key, context[key])
+			}
+		}
+	}
+	sum := r.View.IDs().Hash("grant", parts...)
+	return hex.EncodeToString(sum[:])
+}
+
+// liveGrant returns the grant of a record, nil when there is none.
+func liveGrant(r *gate.Request, ref fsm.Ref) (*kms.Grant, error) {
+	if !r.View.Has(ref) {
+		return nil, nil
+	}
+	body, err := r.View.Open(ref)
+	if err != nil {
+		return nil, err
+	}
+	g, ok := body.(*kms.Grant)
+	if !ok {
+		return nil, kms.Errorf(kms.CodeInternal, "A record is not what it should be.")
+	}
+	return g, nil
+}
+
+// grantAnswer names a grant with a new token. Grants hold as soon as they are acknowledged, so a token
+// proves nothing that the grant does not: it names the grant to those who retire it.
+func grantAnswer(r *gate.Request, g *kms.Grant) (*kms.CreateGrantAnswer, error) {
+	token, err := r.SealGrantToken(g)
+	return &kms.CreateGrantAnswer{GrantID: g.ID, GrantToken: token}, err
+}
+
+func replayGrant(r *gate.Request, rs *gate.Records) (any, error) {
+	g, err := replayedGrant(r, rs)
+	if err != nil {
+		return nil, err
+	}
+	return grantAnswer(r, g)
+}
+
+// replayedGrant returns the grant that an earlier request made or ended.
+func replayedGrant(r *gate.Request, rs *gate.Records) (*kms.Grant, error) {
+	g, err := gate.Record[kms.Grant](rs, fsm.KindGrant)
+	if err != nil {
+		return nil, err
+	}
+	ref := kms.KeyRef{ID: g.KeyID, Scope: g.Scope}
+	if r.Op == kms.OpRetireGrant {
+		k, err := r.FindKey(ref, r.Op.Action)
+		if err == nil {
+			err = r.MayRetire(k, &catalog.Grant{Grant: *g})
+		}
+		return g, asNamed(r, err)
+	}
+	_, err = r.UseKey(ref, r.Op.Action, nil)
+	return g, err
+}
+
+func takeGrantOrGrantee(r *gate.Request, member, id string) error {
+	if r.Call.Request.(*kms.ListGrantsRequest).GranteePrincipal != "" {
+		return kms.Errorf(kms.CodeValidation, "Grants are listed by grant id or by grantee principal, not by both.")
+	}
+	r.Note(member, kms.Printable(id))
+	return validate.Named("Grant").Refuse(member, id)
+}
+
+const defaultGrants = 50 // of a page
+
+func listGrants(r *gate.Request, q *kms.ListGrantsRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrants)
+	if err != nil {
+		return nil, err
+	}
+	var all []*catalog.Grant
+	switch {
+	case q.GrantID != "":
+		g, err := grant(r, k, q.GrantID)
+		if err != nil {
+			return nil, err
+		}
+		all = []*catalog.Grant{g}
+	case q.GranteePrincipal != "":
+		all = r.View.GrantsTo(k.Scope, k.Raw, q.GranteePrincipal, p.After, p.Read)
+	default:
+		all = r.View.Grants(k.Scope, k.Raw, p.After, p.Read)
+	}
+	return grantList(r, p, all, func(g *catalog.Grant) string { return g.ID }), nil
+}
+
+// grant returns a grant of a key.
+func grant(r *gate.Request, k *catalog.Key, id string) (*catalog.Grant, error) {
+	g, err := r.View.Grant(k.Scope, k.Raw, id)
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = kms.Errorf(kms.CodeNotFound, "The key %s has no grant %s.", k.ARN, kms.Printable(id))
+	}
+	return g, err
+}
+
+func grantList(r *gate.Request, p paging.Page, all []*catalog.Grant, place func(*catalog.Grant) string) *kms.ListGrantsAnswer {
+	shown, next := paging.Cut(p, all, place)
+	return &kms.ListGrantsAnswer{NextMarker: next, Grants: paging.Each(shown, func(g *catalog.Grant) kms.GrantEntry {
+		return kms.GrantEntry{GrantID: g.ID, KeyID: kms.ARN(r.Partition, g.Scope, "key/"+g.KeyID), Name: g.Name,
+			GranteePrincipal: g.GranteePrincipal, RetiringPrincipal: g.RetiringPrincipal, Operations: g.Operations,
+			Constraints: g.Constraints, IssuingAccount: g.IssuingAccount, CreationDate: kms.Time(g.Created)}
+	})}
+}
+
+func listRetirable(r *gate.Request, q *kms.ListRetirableGrantsRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, defaultGrants)
+	if err != nil {
+		return nil, err
+	}
+	var key [16]byte
+	grant := p.After[copy(key[:], p.After):]
+	all := r.View.RetirableGrants(r.Scope, q.RetiringPrincipal, key, grant, p.Read)
+	return grantList(r, p, all, func(g *catalog.Grant) string { return string(g.KeyRaw[:]) + g.ID }), nil
+}
+
+func revokeGrant(r *gate.Request, q *kms.RevokeGrantRequest) (*gate.Change, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	g, err := grant(r, k, q.GrantID)
+	if err != nil {
+		return nil, err
+	}
+	return endGrant(r, "grant.revoked", k, g, q.DryRun)
+}
+
+// endGrant deletes a grant of the request's key.
+func endGrant(r *gate.Request, event string, k *catalog.Key, g *catalog.Grant, dryRun bool) (*gate.Change, error) {
+	if dryRun {
+		return nil, gate.ErrDryRun()
+	}
+	c := &gate.Change{Event: event, Guards: append(guardKey(r, k, r.Key), g.Guard()), Answer: &kms.Empty{}}
+	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindGrant, ID: g.Record}, &g.Grant)
+}
+
+func checkRetireGrant(r *gate.Request, q *kms.RetireGrantRequest) error {
+	r.Note("keyId", kms.Printable(q.KeyID))
+	r.Note("grantId", kms.Printable(q.GrantID))
+	if q.GrantToken != "" {
+		if q.KeyID != "" || q.GrantID != "" {
+			return kms.Errorf(kms.CodeValidation, "A grant is named by its token, or by key and grant id, not by both.")
+		}
+		return validate.Named("GrantToken").Refuse("grantToken", q.GrantToken)
+	}
+	if q.KeyID == "" || q.GrantID == "" {
+		return kms.Errorf(kms.CodeValidation, "A grant is named by its token, or by key and grant id.")
+	}
+	var err error
+	if r.Key, err = r.ParseKey(q.KeyID); err != nil {
+		return err
+	}
+	return validate.Named("Grant").Refuse("grantId", q.GrantID)
+}
+
+func retireGrant(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
+	c, err := retire(r, q)
+	return c, asNamed(r, err)
+}
+
+// asNamed words the refusal to retire a grant so that it names the key only as the caller did: it reveals neither the key in a grant token nor
+// the key of an alias.
+func asNamed(r *gate.Request, err error) error {
+	if kms.CodeOf(err) != kms.CodeAccessDenied {
+		return err
+	}
+	q, ok := r.Call.Request.(*kms.RetireGrantRequest)
+	switch {
+	case ok && q.GrantToken != "":
+		return r.Denied(r.Op.Action, "*")
+	case ok && r.Key.Alias != "":
+		s := r.Scope
+		s.Account = cmp.Or(r.Key.Scope.Account, s.Account)
+		return r.Denied(r.Op.Action, kms.ARN(r.Partition, s, r.Key.Alias))
+	}
+	return err
+}
+
+func retire(r *gate.Request, q *kms.RetireGrantRequest) (*gate.Change, error) {
+	id := q.GrantID
+	if q.GrantToken != "" {
+		s, keyID, grantID, err := r.OpenGrantToken(q.GrantToken)
+		if err != nil {
+			return nil, err
+		}
+		if s.Region != r.Scope.Region {
+			return nil, r.Denied(r.Op.Action, "*")
+		}
+		r.Key, id = kms.KeyRef{ID: keyID, Scope: s}, grantID
+	}
+	k, err := r.FindKey(r.Key, r.Op.Action)
+	if err != nil {
+		return nil, err
+	}
+	g, err := r.View.Grant(k.Scope, k.Raw, id)
+	switch {
+	case errors.Is(err, catalog.ErrNotFound) && k.Scope.Account != r.Scope.Account:
+		return nil, r.DeniedKey(r.Op.Action, r.Key)
+	case errors.Is(err, catalog.ErrNotFound):
+		if err := r.MayHave(r.Op.Action, r.Key); err != nil {
+			return nil, err
+		}
+		return nil, kms.Errorf(kms.CodeNotFound, "The key %s has no grant %s.", k.ARN, kms.Printable(id))
+	case err != nil:
+		return nil, err
+	}
+	if err := r.MayRetire(k, g); err != nil {
+		return nil, err
+	}
+	return endGrant(r, "grant.retired", k, g, q.DryRun)
+}
+
+// narrower reports whether a requested grant allows nothing that its parent does not: the parent has all its operations, and allows
+// every encryption context that it allows.
+func narrower(q *kms.CreateGrantRequest, parent *kms.Grant) bool {
+	for _, o := range q.Operations {
+		if !slices.Contains(parent.Operations, o) {
+			return false
+		}
+	}
+	if parent.Constraints == nil {
+		return true
+	}
+	c := q.Constraints
+	switch {
+	case c == nil:
+		return false
+	case len(c.EncryptionContextEquals) > 0: // one context
+		return gate.Satisfies(parent.Constraints, c.EncryptionContextEquals)
+	case len(c.EncryptionContextSubset) > 0: // every context that has these pairs
+		return len(parent.Constraints.EncryptionContextEquals) == 0 && gate.Satisfies(parent.Constraints, c.EncryptionContextSubset)
+	}
+	return false
+}

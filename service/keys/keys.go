@@ -1,0 +1,555 @@
+// Package keys has the operations that manage keys, with their aliases, grants, tags, policies, material and regions.
+package keys
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"maps"
+	"strconv"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/material"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+// Bind binds what acts on keys, and on what belongs to them.
+func Bind(t *gate.Table) {
+	maps.Copy(t.Takers, map[string]gate.Taker{
+		"TargetKey":      takeTarget,
+		"KeyPolicy":      takeKeyPolicy,
+		"KeyPolicyName":  gate.Texted(takeKeyPolicyName),
+		"Region":         gate.Texted(takeRegion),
+		"AliasName":      gate.Texted(takeAliasName),
+		"Principal":      gate.Texted(takePrincipal),
+		"GrantOrGrantee": gate.Texted(takeGrantOrGrantee),
+	})
+	keyUses(t.Uses)
+	releaseUses(t.Uses)
+	aliasUses(t.Uses)
+	tagUses(t.Uses)
+	policyUses(t.Uses)
+	grantUses(t.Uses)
+	rotationUses(t.Uses)
+	importUses(t.Uses)
+	regionUses(t.Uses)
+	storeUses(t.Uses)
+	transitUses(t.Uses)
+	t.Answers[questionUsage] = gate.Answering(answerUsage)
+}
+
+// AWS KMS's limits on stored resources. Limits on a single request are in package check.
+const (
+	maxKeyText       = 40 << 10  // bytes of description and tags
+	maxAllText       = 112 << 10 // of a key in all its regions together
+	maxKeyRegions    = 8
+	maxGrantsOfKey   = 50_000
+	maxOnDemand      = 25
+	defaultRotation  = 365
+	maxMaterialYears = 365 // days that imported material may live
+)
+
+func keyUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateKey] = gate.Changing(checkCreateKey, createKey, replayKey, gate.Asks(ofCreateKey), gate.Tells(createdKeyElements))
+	all[kms.OpDescribeKey] = gate.Reading(nil, DescribeKey, Makes("kms:DescribeKey"))
+	all[kms.OpGetKeyLastUsage] = gate.Reading(nil, lastUsage)
+	all[kms.OpListKeys] = gate.Reading(nil, listKeys)
+	all[kms.OpSearchKeys] = gate.Reading(checkSearchKeys, searchKeys)
+	all[kms.OpEnableKey] = gate.Changing(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
+	all[kms.OpDisableKey] = gate.Changing(nil, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Knows(trailingDays))
+	all[kms.OpUpdateKeyDescription] = gate.Changing(nil, updateDescription, replayKey)
+	all[kms.OpScheduleKeyDeletion] = gate.Changing(nil, scheduleDeletion, replayDeletion, gate.Knows(ofDeletion), gate.Tells(deletionElements))
+	all[kms.OpCancelKeyDeletion] = gate.Changing(nil, cancelDeletion, replayKey)
+}
+
+func ofCreateKey(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Values, bool) {
+	spec, usage, origin, _ := kindOf(q)
+	switch name {
+	case "kms:keyspec", "kms:customermasterkeyspec":
+		return gate.One(string(spec))
+	case "kms:keyusage", "kms:customermasterkeyusage":
+		return gate.One(string(usage))
+	case "kms:keyorigin":
+		return gate.One(string(origin))
+	case "kms:multiregion":
+		return policy.One(strconv.FormatBool(q.MultiRegion)), true
+	case "kms:multiregionkeytype":
+		if q.MultiRegion {
+			return policy.One("PRIMARY"), true
+		}
+	}
+	return bypasses(name, q.BypassPolicyLockoutSafetyCheck)
+}
+
+func ofDeletion(f *gate.Facts, name string) (policy.Values, bool) {
+	if q, ok := f.Asks.(*kms.ScheduleKeyDeletionRequest); ok && name == "kms:schedulekeydeletionpendingwindowindays" {
+		return policy.One(strconv.Itoa(gate.OrElse(q.PendingWindowInDays, defaultWindow))), true
+	}
+	return trailingDays(f, name)
+}
+
+// trailingDays is the condition key for how many whole days the key has not been used on any member. If a member does not answer, it is 0, so
+// that a policy that asks for a number of days does not allow the request. Only operations that stop a key's use have it, since it waits for
+// the members.
+func trailingDays(f *gate.Facts, name string) (policy.Values, bool) {
+	if name != "kms:trailingdayswithoutkeyusage" || f.Key == nil {
+		return policy.Values{}, false
+	}
+	r := f.Request
+	u, silent, err := clusterUsage(r, f.Key)
+	if err != nil {
+		f.Err = err
+		return f.Keep(name, policy.Values{}, false)
+	}
+	last := f.Key.Created
+	for _, use := range u.Operations {
+		last = max(last, use.At)
+	}
+	days := max(0, r.LogNow()-last) / day
+	if _, _, err := r.View.Usage(f.Key); err != nil || silent > 0 { // what is not known may be a use
+		days = 0
+	}
+	return f.Keep(name, policy.One(strconv.FormatInt(days, 10)), true)
+}
+
+// Metadata describes a key.
+func Metadata(r *gate.Request, k *kms.Key) *kms.KeyAnswer {
+	now := r.LogNow()
+	state := k.StateAt(now)
+	m := kms.KeyMetadata{
+		KeyID:       k.ID,
+		ARN:         kms.ARN(r.Partition, k.Scope, "key/"+k.ID),
+		AccountID:   k.Scope.Account,
+		Region:      k.Scope.Region,
+		KeyState:    state,
+		Enabled:     state == kms.StateEnabled,
+		KeySpec:     k.Spec,
+		KeyUsage:    k.Usage,
+		Origin:      k.Origin,
+		KeyManager:  k.Manager(),
+		Description: k.Description,
+		MultiRegion: k.MultiRegion != nil,
+		CreatedAt:   kms.Time(k.Created),
+
+		MinDecryptionVersion: k.MinDecryption,
+		MinEncryptionVersion: k.MinEncryption,
+	}
+	if spec, known := k.Spec.Spec(); known {
+		switch k.Usage {
+		case kms.EncryptDecrypt:
+			m.EncryptionAlgorithms = spec.Encryption
+		case kms.SignVerify:
+			m.SigningAlgorithms = spec.Signing
+		case kms.GenerateVerifyMac:
+			m.MacAlgorithms = spec.Mac
+		case kms.KeyAgreement:
+			m.KeyAgreementAlgorithms = spec.Agreement
+		case kms.EncapsulateDecapsulate:
+			m.EncapsulationAlgorithms = spec.Encapsulation
+		}
+	}
+	if k.Spec == kms.SymmetricDefault {
+		m.CurrentKeyMaterialID = k.Current().ID
+	}
+	switch state {
+	case kms.StatePendingDeletion:
+		m.DeletionDate = kms.When(k.Deletion)
+	case kms.StatePendingReplicaDeletion:
+		m.PendingDeletionWindowInDays = k.Window
+	}
+	describeExpiry(&m, k, now)
+	if k.MultiRegion != nil {
+		m.MultiRegionConfiguration = multiRegion(r, k)
+	}
+	return &kms.KeyAnswer{Key: m}
+}
+
+// describeExpiry tells when a key of imported material loses some of it first.
+func describeExpiry(m *kms.KeyMetadata, k *kms.Key, now int64) {
+	if k.Origin != kms.OriginExternal {
+		return
+	}
+	some, first := false, int64(0)
+	for i := range k.Materials {
+		if one := &k.Materials[i]; present(one, now) {
+			some = true
+			if one.Expires > 0 && (first == 0 || one.Expires < first) {
+				first = one.Expires
+			}
+		}
+	}
+	switch {
+	case first > 0:
+		m.ExpirationModel, m.ValidTo = kms.MaterialExpires, kms.When(first)
+	case some:
+		m.ExpirationModel = kms.MaterialDoesNotExpire
+	}
+}
+
+func checkCreateKey(r *gate.Request, q *kms.CreateKeyRequest) error {
+	if q.Origin == kms.OriginCloudHSM || q.Origin == kms.OriginExternalKeyStore {
+		return ErrStores("origin is AWS_KMS or EXTERNAL")
+	}
+	if q.CustomKeyStoreID != "" || q.XksKeyID != "" {
+		return ErrStores("leave CustomKeyStoreId and XksKeyId out")
+	}
+	spec, usage, origin, err := kindOf(q)
+	r.Note("keySpec", string(spec))
+	r.Note("keyUsage", string(usage))
+	r.Note("origin", string(origin))
+	return err
+}
+
+// kindOf returns what a request asks for, with the defaults of AWS KMS.
+func kindOf(q *kms.CreateKeyRequest) (kms.KeySpec, kms.KeyUsage, kms.Origin, error) {
+	name, usage, origin := q.KeySpec, q.KeyUsage, q.Origin
+	if name == "" {
+		name = kms.SymmetricDefault
+	}
+	if origin == "" {
+		origin = kms.OriginAWSKMS
+	}
+	if name == kms.SM2 {
+		return name, usage, origin, gate.ErrUnserved(string(name))
+	}
+	spec, _ := name.Spec()
+	if usage == "" {
+		if name != kms.SymmetricDefault {
+			return name, usage, origin, kms.Errorf(kms.CodeValidation, "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.")
+		}
+		usage = kms.EncryptDecrypt
+	}
+	switch {
+	case !spec.Serves(usage):
+		return name, usage, origin, kms.Errorf(kms.CodeValidation, "KeyUsage %s is not compatible with KeySpec %s", usage, name)
+	case origin == kms.OriginExternal && !spec.Importable:
+		return name, usage, origin, kms.Errorf(kms.CodeUnsupported, "Key material of key spec %s cannot be imported.", name)
+	}
+	return name, usage, origin, material.Served(name)
+}
+
+func createKey(r *gate.Request, q *kms.CreateKeyRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	k, err := newKey(r, q)
+	if err != nil {
+		return nil, err
+	}
+	if err := mayTag(r, k, q.Tags); err != nil {
+		return nil, err
+	}
+	document, err := newPolicy(r, k, q.Policy, q.BypassPolicyLockoutSafetyCheck)
+	if err != nil {
+		return nil, err
+	}
+	c := &gate.Change{Event: "key.created"}
+	if err := writePolicy(r, c, k, "", document); err != nil {
+		return nil, err
+	}
+	if err := writeNewKey(r, c, k); err != nil {
+		return nil, err
+	}
+	keyResource(r, k)
+	if q.AliasName != "" {
+		if err := nameNewKey(r, c, k, document, q.AliasName); err != nil {
+			return nil, err
+		}
+	}
+	c.Answer = Metadata(r, k)
+	return c, nil
+}
+
+// newKey makes the metadata of a key, with one material unless that is imported.
+func newKey(r *gate.Request, q *kms.CreateKeyRequest) (*kms.Key, error) {
+	spec, usage, origin, err := kindOf(q)
+	if err != nil {
+		return nil, err
+	}
+	var id [16]byte
+	rand.Read(id[:])
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // a UUID of version 4
+	now := r.LogNow()
+	k := &kms.Key{
+		Schema: 1, Scope: r.Scope, ID: kms.KeyIDFromBytes(id),
+		State: kms.StateEnabled, Spec: spec, Usage: usage, Origin: origin,
+		Description: q.Description, Tags: q.Tags, Created: now, DefaultPolicy: true,
+	}
+	if q.MultiRegion {
+		k.ID = kms.MultiRegionIDFromBytes(id)
+		k.MultiRegion = &kms.MultiRegion{Primary: r.Scope.Region, Regions: []string{r.Scope.Region}}
+	}
+	if origin == kms.OriginExternal {
+		k.State = kms.StatePendingImport
+		return k, nil
+	}
+	k.Materials = []kms.Material{{Version: 1, ID: newMaterialID(), Created: now}}
+	return k, nil
+}
+
+// mayTag checks that the caller may give tags to a new key. Identity policies decide, since the key has no policy yet.
+func mayTag(r *gate.Request, k *kms.Key, tags map[string]string) error {
+	if len(tags) == 0 {
+		return nil
+	}
+	return r.Allow(&auth.Query{Action: "kms:TagResource", Resource: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), ResourceAccount: k.Scope.Account}, gate.Facts{Region: k.Scope.Region})
+}
+
+// newMaterialID returns 64 random hex digits.
+func newMaterialID() string {
+	var id [32]byte
+	rand.Read(id[:])
+	return hex.EncodeToString(id[:])
+}
+
+// writeNewKey writes a key that was not there, within the account's limit, with the material it has.
+func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
+	ids := r.View.IDs()
+	keys := ids.KeysOf(k.Scope.Account)
+	if err := c.Room(r, keys, r.MaxKeys, "The account", "keys"); err != nil {
+		return err
+	}
+	if err := writeKey(r, c, k); err != nil {
+		return err
+	}
+	if k.Origin != kms.OriginAWSKMS || k.Replica() {
+		return nil
+	}
+	plain, err := r.Generate(k.Spec)
+	if err != nil {
+		return err
+	}
+	return writeMaterial(r, c, k, k.Current(), kms.Sensitive(plain))
+}
+
+// writeKey writes the record of a key. Description and tags are bounded in bytes too, so that the records of all
+// regions of a key fit into one transaction; in up to four regions, text of one byte a character never gets there.
+func writeKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
+	text, highest := len(k.Description), maxKeyText
+	for key, value := range k.Tags {
+		text += len(key) + len(value)
+	}
+	if k.MultiRegion != nil {
+		highest = min(highest, maxAllText/len(k.MultiRegion.Regions))
+	}
+	if text > highest && !k.Destroying {
+		return kms.Errorf(kms.CodeLimitExceeded, "The description and tags of this key have at most %d bytes in UTF-8.", highest)
+	}
+	ids := r.View.IDs()
+	return c.Put(r, ids.Key(k.Scope, k.ID), k, ids.KeysOf(k.Scope.Account))
+}
+
+// writeMaterial writes the record of one material of a key.
+func writeMaterial(r *gate.Request, c *gate.Change, k *kms.Key, m kms.Material, plain kms.Sensitive) error {
+	raw, err := kms.KeyIDBytes(k.ID)
+	if err != nil {
+		return err
+	}
+	return c.Put(r, r.View.IDs().Material(m.ID), &catalog.Material{Schema: 1, KeyID: raw, Version: m.Version, Plain: plain})
+}
+
+// keyResource notes a key that was made, for the audit record; of one that was there it is noted already.
+func keyResource(r *gate.Request, k *kms.Key) {
+	if r.Found == 0 {
+		r.Resource(kms.ARN(r.Partition, k.Scope, "key/"+k.ID), gate.TypeKey)
+	}
+}
+
+// replayedKey returns the key that an earlier request made or changed, as it is now or was last.
+func replayedKey(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
+	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
+	if err != nil {
+		return nil, err
+	}
+	if r.Op == kms.OpCreateKey {
+		err = r.AllowAll()
+	} else {
+		_, err = r.UseKey(kms.KeyRef{ID: k.ID, Scope: k.Scope}, r.Op.Action, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	keyResource(r, k)
+	return k, nil
+}
+
+var replayKey = gate.Replay(replayedKey, Metadata)
+
+// DescribeKey answers what a key is, and who uses it.
+func DescribeKey(r *gate.Request, _ *kms.DescribeKeyRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	answer := Metadata(r, &k.Key)
+	u, err := knownUsage(r, k)
+	if err != nil {
+		return nil, err
+	}
+	if k.Scope.Account == r.Scope.Account { // other accounts do not learn who uses it
+		answer.Key.LastUse, answer.Key.RecentCallers = lastUse(r, u), useEntries(r, u.Callers)
+	}
+	return answer, nil
+}
+
+// begin resolves and authorizes the key that a change is about, and returns the change with the guards of
+// what was read. The key's state allows the operation. Managed keys are changed by the scheduler only.
+func begin(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if k.Managed != "" {
+		return nil, nil, kms.Errorf(kms.CodeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s because the key is managed: it belongs to %s and is changed by nobody.",
+			r.Principal.ARN, r.Op.Action, k.ARN, k.Managed)
+	}
+	if err := kms.CheckState(r.Op.States, k.State, k.ARN); err != nil {
+		return nil, nil, err
+	}
+	return k, &gate.Change{Event: event, Guards: guardKey(r, k, r.Key)}, nil
+}
+
+// finish writes the key as it is changed, and answers it.
+func finish(r *gate.Request, c *gate.Change, k *kms.Key) (*gate.Change, error) {
+	if c.Answer == nil {
+		c.Answer = Metadata(r, k)
+	}
+	return c, writeKey(r, c, k)
+}
+
+// setState moves a key between Enabled and Disabled. A key that is there already is written again:
+// the answer tells a state that the log has confirmed.
+func setState(to kms.KeyState, event string) func(*gate.Request, *kms.KeyRequest) (*gate.Change, error) {
+	return func(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
+		k, c, err := begin(r, event)
+		if err != nil {
+			return nil, err
+		}
+		changed := k.Key
+		changed.State = to
+		return finish(r, c, &changed)
+	}
+}
+
+// guardKey guards a key as it was resolved, the alias included that led to it.
+func guardKey(r *gate.Request, k *catalog.Key, ref kms.KeyRef) []fsm.Guard {
+	guards := []fsm.Guard{k.Guard()}
+	if ref.Alias != "" {
+		if alias, err := r.View.Alias(k.Scope, ref.Alias); err == nil {
+			guards = append(guards, alias.Guard())
+		}
+	}
+	return guards
+}
+
+func updateDescription(r *gate.Request, q *kms.UpdateKeyDescriptionRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "key.described")
+	if err != nil {
+		return nil, err
+	}
+	changed := k.Key
+	changed.Description = q.Description
+	return finish(r, c, &changed)
+}
+
+const (
+	day           = 24 * 60 * 60 * 1000 // ms
+	defaultWindow = 30                  // days
+)
+
+// scheduleDeletion makes a key unusable now and lets the scheduler destroy it after the window. The window of a
+// primary key begins when its last replica is destroyed. The answer tells who used the key, and so does
+// every later description: what all members remember is written with it.
+func scheduleDeletion(r *gate.Request, q *kms.ScheduleKeyDeletionRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "key.deletion_scheduled")
+	if err != nil {
+		return nil, err
+	}
+	if err := holdsNoSecrets(r, c, k); err != nil {
+		return nil, err
+	}
+	window := gate.OrElse(q.PendingWindowInDays, defaultWindow)
+	changed := k.Key
+	changed.State, changed.Window = kms.StatePendingDeletion, int32(window)
+	changed.Deletion = windowEnd(r, changed.Window)
+	if k.Primary() && len(k.MultiRegion.Regions) > 1 {
+		changed.State, changed.Deletion = kms.StatePendingReplicaDeletion, 0
+	}
+	u, _, err := clusterUsage(r, k)
+	if err != nil {
+		return nil, err
+	}
+	if err := writeUsage(r, c, k, u); err != nil {
+		return nil, err
+	}
+	c.Answer = deletionAnswer(r, &changed, u)
+	return finish(r, c, &changed)
+}
+
+// holdsNoSecrets refuses the deletion of a key that secrets are encrypted under. The waiting period would warn nobody: a database reads
+// its key when it starts, which may be months later.
+func holdsNoSecrets(r *gate.Request, c *gate.Change, k *catalog.Key) error {
+	values := r.View.IDs().SecretValuesUnder(k.Scope, k.ID)
+	if r.View.Members(values) > 0 {
+		return kms.Errorf(kms.CodeInvalidState, "%s cannot be deleted while secrets are encrypted under it; 'lockstep secret list --key %s' names them. "+
+			"Disabling the key stops their use and loses nothing.", k.ARN, k.ID)
+	}
+	c.Below = append(c.Below, r.View.Unchanged(values))
+	return nil
+}
+
+func deletionAnswer(r *gate.Request, k *kms.Key, u kms.Usage) *kms.KeyAnswer {
+	answer := Metadata(r, k)
+	answer.Key.PendingDeletionWindowInDays = k.Window
+	answer.Key.LastUse, answer.Key.RecentCallers = lastUse(r, u), useEntries(r, u.Callers)
+	return answer
+}
+
+// replayDeletion answers a deletion that an earlier request scheduled, with the use that it wrote.
+func replayDeletion(r *gate.Request, rs *gate.Records) (any, error) {
+	k, err := replayedKey(r, rs)
+	if err != nil {
+		return nil, err
+	}
+	var u kms.Usage
+	if written, err := gate.Record[kms.Usage](rs, fsm.KindUsage); err == nil {
+		u = *written
+	} else if kms.CodeOf(err) == kms.CodeSealed { // else nobody had used the key, or the record does not open
+		return nil, err
+	}
+	return deletionAnswer(r, k, u), nil
+}
+
+// cancelDeletion brings a key back, disabled. That is possible as long as it has its material, whatever the date.
+func cancelDeletion(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "key.deletion_cancelled")
+	if err != nil {
+		return nil, err
+	}
+	if err := guardMaterial(r, c, k); err != nil {
+		return nil, err
+	}
+	changed := k.Key
+	changed.Window, changed.Deletion, changed.Destroying = 0, 0, false
+	changed.State = k.AfterCancel()
+	return finish(r, c, &changed)
+}
+
+func listKeys(r *gate.Request, q *kms.ListRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
+	if err != nil {
+		return nil, err
+	}
+	var after [16]byte
+	copy(after[:], p.After)
+	shown, next := paging.Cut(p, r.View.Keys(r.Scope, after, p.Read), func(k *catalog.Key) string { return string(k.Raw[:]) })
+	return &kms.ListKeysAnswer{NextMarker: next,
+		Keys: paging.Each(shown, func(k *catalog.Key) kms.KeyEntry { return kms.KeyEntry{KeyID: k.ID, ARN: k.ARN} })}, nil
+}

@@ -1,0 +1,205 @@
+package keys
+
+import (
+	"errors"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+func policyUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpGetKeyPolicy] = gate.Reading(nil, getKeyPolicy)
+	all[kms.OpPutKeyPolicy] = gate.Changing(nil, putKeyPolicy, replayPolicy, gate.Asks(ofPutPolicy))
+	all[kms.OpListKeyPolicies] = gate.Reading(checkKeyList("Page1000"), listPolicies)
+	all[kms.OpResetKeyPolicy] = gate.Changing(nil, resetKeyPolicy, gate.Replay(replayedReset, resetAnswer), gate.Fresh)
+	all[kms.OpListLockedKeys] = gate.Reading(nil, listLockedKeys)
+}
+
+func ofPutPolicy(_ *gate.Facts, q *kms.PutKeyPolicyRequest, name string) (policy.Values, bool) {
+	return bypasses(name, q.BypassPolicyLockoutSafetyCheck)
+}
+
+func bypasses(name string, is bool) (policy.Values, bool) {
+	return gate.When(name, "kms:bypasspolicylockoutsafetycheck", strconv.FormatBool(is))
+}
+
+// policyName is the one name that a key's policy has.
+const policyName = "default"
+
+// maxPolicy is the length of a key policy, in bytes.
+const maxPolicy = 32 << 10
+
+func defaultPolicy(r *gate.Request) string {
+	return auth.DefaultKeyPolicy(r.Partition, r.Scope.Account)
+}
+
+// takeKeyPolicy refuses a document that is no key policy, naming the place where it is wrong.
+func takeKeyPolicy(r *gate.Request, m *validate.Member, v reflect.Value) error {
+	document := kms.PolicyDocument(v.String())
+	switch {
+	case document == "":
+		return validate.Refusal(m.Name, "not be null")
+	case len(document) > maxPolicy:
+		return kms.Errorf(kms.CodeLimitExceeded, "A key policy has at most %d bytes.", maxPolicy)
+	}
+	_, err := gate.ParsePolicy(policy.KeyPolicy, document)
+	if err == nil {
+		r.NoteDocument(m.Name, document)
+	}
+	return err
+}
+
+func takeKeyPolicyName(r *gate.Request, member, name string) error {
+	if name != "" && name != policyName {
+		return kms.Errorf(kms.CodeUnsupported, "A key's policy is called default.")
+	}
+	r.Note(member, policyName)
+	return nil
+}
+
+// newPolicy decides on a policy that a key is to have: its principals exist, as far as the caller's account can
+// tell, and the caller can change it again. It returns the document, "" for the account's default policy.
+// https://docs.aws.amazon.com/kms/latest/APIReference/API_PutKeyPolicy.html
+func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass bool) (string, error) {
+	if document == "" {
+		return "", nil
+	}
+	parsed, err := gate.ParsePolicy(policy.KeyPolicy, document)
+	if err != nil {
+		return "", err
+	}
+	if err := checkPrincipals(r, parsed); err != nil {
+		return "", err
+	}
+	if !bypass && !mayPutPolicy(r, k, parsed) {
+		return "", kms.Errorf(kms.CodeMalformedPolicy, "The new key policy will not allow you to update the key policy in the future.")
+	}
+	if string(document) == defaultPolicy(r) {
+		return "", nil
+	}
+	return string(document), nil
+}
+
+// mayPutPolicy reports whether the caller, or the root of the account, could put a policy on the key if it had this one: by a
+// request of its own, which has nothing of what this one asks for.
+func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
+	guarding, caller := r.Guarding, r.Principal
+	r.Guarding = false
+	defer func() { r.Guarding, r.Principal = guarding, caller }()
+	root := &auth.Principal{Account: k.Scope.Account, ARN: r.RootARN(k.Scope.Account), UserID: k.Scope.Account, Type: kms.TypeRoot}
+	raw, err := kms.KeyIDBytes(k.ID)
+	if err != nil {
+		return false
+	}
+	arn := kms.ARN(r.Partition, k.Scope, "key/"+k.ID)
+	for _, r.Principal = range []*auth.Principal{caller, root} {
+		err := r.Allow(&auth.Query{Action: "kms:PutKeyPolicy", Resource: arn, ResourceAccount: k.Scope.Account, Key: true, Policy: d},
+			gate.Facts{Of: r.Uses[kms.OpPutKeyPolicy], Asks: &kms.PutKeyPolicyRequest{KeyID: arn}, Key: &catalog.Key{Key: *k, ARN: arn, Raw: raw}, Region: k.Scope.Region})
+		if err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// checkPrincipals refuses a policy that names users or roles of the caller's account that do not exist. It does not check those of other
+// accounts, which would reveal them.
+func checkPrincipals(r *gate.Request, d *policy.Document) error {
+	head := "arn:" + r.Partition + ":iam::" + r.Scope.Account + ":"
+	for _, arn := range d.Principals() {
+		resource, own := strings.CutPrefix(arn, head)
+		if !own || resource == "root" {
+			continue
+		}
+		kind, path, _ := strings.Cut(resource, "/")
+		who, err := r.View.Identity(r.Scope.Account, kms.IdentityKey(map[string]string{"user": kms.TypeUser, "role": kms.TypeRole}[kind], path[strings.LastIndexByte(path, '/')+1:]))
+		if err == nil && who.ARN(r.Partition) == arn {
+			continue
+		}
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			return err
+		}
+		return kms.Errorf(kms.CodeMalformedPolicy, "Policy contains a statement with one or more invalid principals: there is no %s.", kms.Printable(arn))
+	}
+	return nil
+}
+
+// writePolicy makes a document the policy of a key that had the one of old, "" meaning the default policy. A policy that
+// is not the default one has a record.
+func writePolicy(r *gate.Request, c *gate.Change, k *kms.Key, old, document string) error {
+	k.DefaultPolicy = document == ""
+	ref := r.View.IDs().Policy(k.Scope, k.ID)
+	body := &kms.Policy{Schema: 1, Scope: k.Scope, KeyID: k.ID, Document: document}
+	switch {
+	case document != "":
+		return c.Put(r, ref, body)
+	case old != "":
+		body.Document = old
+		return c.Delete(r, ref, body)
+	}
+	return nil
+}
+
+func getKeyPolicy(r *gate.Request, _ *kms.KeyRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.GetKeyPolicyAnswer{KeyID: k.ARN, PolicyName: policyName, Policy: k.Policy.Document.Text}, nil
+}
+
+func putKeyPolicy(r *gate.Request, q *kms.PutKeyPolicyRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "policy.changed")
+	if err != nil {
+		return nil, err
+	}
+	changed := k.Key
+	document, err := newPolicy(r, &changed, q.Policy, q.BypassPolicyLockoutSafetyCheck)
+	if err != nil {
+		return nil, err
+	}
+	var old string
+	if !k.DefaultPolicy {
+		old = k.Policy.Document.Text
+	}
+	if err := writePolicy(r, c, &changed, old, document); err != nil {
+		return nil, err
+	}
+	c.Answer = policyAnswer(r, &changed, document)
+	return finish(r, c, &changed)
+}
+
+func policyAnswer(r *gate.Request, k *kms.Key, document string) *kms.GetKeyPolicyAnswer {
+	if document == "" {
+		document = auth.DefaultKeyPolicy(r.Partition, k.Scope.Account)
+	}
+	return &kms.GetKeyPolicyAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), PolicyName: policyName, Policy: document}
+}
+
+// replayPolicy answers the policy that an earlier request wrote, which was this one: what the key has now may be
+// another's.
+func replayPolicy(r *gate.Request, rs *gate.Records) (any, error) {
+	k, err := replayedKey(r, rs)
+	if err != nil {
+		return nil, err
+	}
+	return policyAnswer(r, k, string(r.Call.Request.(*kms.PutKeyPolicyRequest).Policy)), nil
+}
+
+func listPolicies(r *gate.Request, q *kms.KeyListRequest) (any, error) {
+	if _, err := r.UseKey(r.Key, r.Op.Action, nil); err != nil {
+		return nil, err
+	}
+	if _, err := paging.Of(r, q.Marker, q.Limit, 1); err != nil {
+		return nil, err
+	}
+	return &kms.ListKeyPoliciesAnswer{PolicyNames: []string{policyName}}, nil
+}

@@ -1,0 +1,238 @@
+package keys
+
+import (
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+// A multi-Region key is one key in each of several served regions, with the same id and the same material
+// records. Each has its own state, policy, aliases, grants, tags and description; what they share is
+// written for all of them in one transaction, which guards all of them.
+
+func regionUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpReplicateKey] = gate.Changing(nil, replicateKey, replayReplicate, gate.Asks(ofReplicate), gate.Tells(replicaElements))
+	all[kms.OpUpdatePrimaryRegion] = gate.Changing(nil, updatePrimaryRegion, replayKey,
+		gate.Has("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string { return q.PrimaryRegion }))
+}
+
+func ofReplicate(_ *gate.Facts, q *kms.ReplicateKeyRequest, name string) (policy.Values, bool) {
+	if name == "kms:replicaregion" {
+		return gate.One(q.ReplicaRegion)
+	}
+	return bypasses(name, q.BypassPolicyLockoutSafetyCheck)
+}
+
+func replicaElements(_ *gate.Request, a *kms.ReplicateKeyAnswer) []audit.Pair {
+	return []audit.Pair{audit.Members("replicaKeyMetadata", metadataElements(&a.Key)...)}
+}
+
+// multiRegion describes what a multi-Region key belongs to.
+func multiRegion(r *gate.Request, k *kms.Key) *kms.MultiRegionConfiguration {
+	in := func(region string) kms.RegionalKey {
+		s := kms.Scope{Account: k.Scope.Account, Region: region}
+		return kms.RegionalKey{ARN: kms.ARN(r.Partition, s, "key/"+k.ID), Region: region}
+	}
+	m := &kms.MultiRegionConfiguration{MultiRegionKeyType: "REPLICA", PrimaryKey: in(k.MultiRegion.Primary), ReplicaKeys: []kms.RegionalKey{}}
+	if k.Primary() {
+		m.MultiRegionKeyType = "PRIMARY"
+	}
+	for _, region := range k.MultiRegion.Regions {
+		if region != k.MultiRegion.Primary {
+			m.ReplicaKeys = append(m.ReplicaKeys, in(region))
+		}
+	}
+	return m
+}
+
+// related returns the keys of the other regions, and guards them for a change.
+func related(r *gate.Request, k *catalog.Key, c *gate.Change) ([]*catalog.Key, error) {
+	if k.MultiRegion == nil {
+		return nil, nil
+	}
+	var all []*catalog.Key
+	for _, region := range k.MultiRegion.Regions {
+		if region == k.Scope.Region {
+			continue
+		}
+		other, err := r.View.Key(kms.Scope{Account: k.Scope.Account, Region: region}, k.Raw)
+		if err != nil {
+			return nil, gate.NotFound(err, "The key of region %s is not there.", region)
+		}
+		all = append(all, other)
+		if c != nil {
+			c.Guard(other.Guard())
+		}
+	}
+	return all, nil
+}
+
+// primaryOf returns the primary key of a replica, nil for every other key.
+func primaryOf(r *gate.Request, k *catalog.Key) (*catalog.Key, error) {
+	if !k.Replica() {
+		return nil, nil
+	}
+	primary, err := r.View.Key(kms.Scope{Account: k.Scope.Account, Region: k.MultiRegion.Primary}, k.Raw)
+	return primary, gate.NotFound(err, "The primary key is not there.")
+}
+
+// beginPrimary is begin for what only primary keys can do.
+func beginPrimary(r *gate.Request, event string) (*catalog.Key, *gate.Change, error) {
+	k, c, err := begin(r, event)
+	if err == nil && !k.Primary() {
+		err = kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
+	}
+	return k, c, err
+}
+
+func takeRegion(r *gate.Request, member, region string) error {
+	switch {
+	case region == "":
+		return validate.Refusal(member, "not be null")
+	case !slices.Contains(r.Regions, region):
+		return kms.Errorf(kms.CodeValidation, "The region %s is not served.", kms.Printable(region))
+	}
+	r.Note(member, region)
+	return nil
+}
+
+// replicateKey makes a replica. Imported material has to be imported into it too, as at AWS.
+func replicateKey(r *gate.Request, q *kms.ReplicateKeyRequest) (*gate.Change, error) {
+	k, c, err := beginPrimary(r, "key.replicated")
+	if err != nil {
+		return nil, err
+	}
+	s := kms.Scope{Account: k.Scope.Account, Region: q.ReplicaRegion}
+	if err := r.AllowIn(s.Region, "kms:CreateKey"); err != nil {
+		return nil, err
+	}
+	if slices.Contains(k.MultiRegion.Regions, q.ReplicaRegion) {
+		return nil, kms.Errorf(kms.CodeAlreadyExists, "The region %s has a key %s already.", q.ReplicaRegion, k.ID)
+	}
+	if len(k.MultiRegion.Regions) >= maxKeyRegions {
+		return nil, kms.Errorf(kms.CodeLimitExceeded, "The key %s is in %d regions, which is the limit.", k.ARN, maxKeyRegions)
+	}
+	replica := kms.Key{
+		Schema: 1, Scope: s, ID: k.ID, State: kms.StateEnabled, Spec: k.Spec, Usage: k.Usage, Origin: k.Origin,
+		Description: q.Description, Tags: q.Tags, Created: r.LogNow(), DefaultPolicy: true, Materials: slices.Clone(k.Materials),
+		MinDecryption: k.MinDecryption, MinEncryption: k.MinEncryption, Merged: slices.Clone(k.Merged),
+	}
+	if k.Origin == kms.OriginExternal {
+		replica.State = kms.StatePendingImport
+		for i := range replica.Materials {
+			forget(&replica.Materials[i])
+		}
+		for i := range replica.Merged {
+			forget(&replica.Merged[i])
+		}
+		if k.Announced != nil {
+			announced := *k.Announced
+			forget(&announced)
+			replica.Announced = &announced
+		}
+	}
+	regions := append(slices.Clone(k.MultiRegion.Regions), q.ReplicaRegion)
+	slices.Sort(regions)
+	together := &kms.MultiRegion{Primary: k.Scope.Region, Regions: regions}
+	replica.MultiRegion = together
+	c.Guard(catalog.Absent(r.View.IDs().Key(s, k.ID)))
+	if err := mayTag(r, &replica, q.Tags); err != nil {
+		return nil, err
+	}
+	document, err := newPolicy(r, &replica, q.Policy, q.BypassPolicyLockoutSafetyCheck)
+	if err != nil {
+		return nil, err
+	}
+	if err := writePolicy(r, c, &replica, "", document); err != nil {
+		return nil, err
+	}
+	if err := writeNewKey(r, c, &replica); err != nil {
+		return nil, err
+	}
+	if err := relate(r, c, k, together); err != nil {
+		return nil, err
+	}
+	c.Answer = replicaAnswer(r, &replica, document)
+	return c, nil
+}
+
+// forget marks material as not imported.
+func forget(m *kms.Material) { m.Missing, m.Expires = true, 0 }
+
+// relate writes the relation into a key and all that it is related to now.
+func relate(r *gate.Request, c *gate.Change, k *catalog.Key, together *kms.MultiRegion) error {
+	related, err := related(r, k, c)
+	if err != nil {
+		return err
+	}
+	for _, one := range append([]*catalog.Key{k}, related...) {
+		changed := one.Key
+		changed.MultiRegion = together
+		if err := writeKey(r, c, &changed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func replicaAnswer(r *gate.Request, k *kms.Key, document string) *kms.ReplicateKeyAnswer {
+	return &kms.ReplicateKeyAnswer{Key: Metadata(r, k).Key, Policy: policyAnswer(r, k, document).Policy, Tags: k.Tags}
+}
+
+// replayReplicate answers the replica that an earlier request made; it was written first.
+func replayReplicate(r *gate.Request, rs *gate.Records) (any, error) {
+	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
+	if err != nil {
+		return nil, err
+	}
+	primary := kms.KeyRef{ID: k.ID}
+	if _, err := r.UseKey(primary, r.Op.Action, nil); err != nil {
+		return nil, err
+	}
+	return replicaAnswer(r, k, string(r.Call.Request.(*kms.ReplicateKeyRequest).Policy)), nil
+}
+
+// updatePrimaryRegion makes a replica the primary key. Rotation goes with it.
+func updatePrimaryRegion(r *gate.Request, q *kms.UpdatePrimaryRegionRequest) (*gate.Change, error) {
+	k, c, err := beginPrimary(r, "key.primary_moved")
+	if err != nil {
+		return nil, err
+	}
+	if q.PrimaryRegion == k.Scope.Region || !slices.Contains(k.MultiRegion.Regions, q.PrimaryRegion) {
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s has no replica key in region %s.", k.ARN, q.PrimaryRegion)
+	}
+	related, err := related(r, k, c)
+	if err != nil {
+		return nil, err
+	}
+	together := &kms.MultiRegion{Primary: q.PrimaryRegion, Regions: k.MultiRegion.Regions}
+	former := k.Key
+	former.MultiRegion, former.Rotation, former.OnDemand = together, nil, 0
+	if err := writeKey(r, c, &former); err != nil {
+		return nil, err
+	}
+	for _, one := range related {
+		changed := one.Key
+		changed.MultiRegion = together
+		if one.Scope.Region == q.PrimaryRegion {
+			if err := r.AllowKey(one, r.Op.Action, "", nil); err != nil {
+				return nil, err
+			}
+			if err := kms.CheckState(r.Op.States, one.State, one.ARN); err != nil {
+				return nil, err
+			}
+			changed.Rotation, changed.OnDemand = k.Rotation, k.OnDemand
+		}
+		if err := writeKey(r, c, &changed); err != nil {
+			return nil, err
+		}
+	}
+	c.Answer = Metadata(r, &former)
+	return c, nil
+}

@@ -1,0 +1,114 @@
+package keys
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"math"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// maxHeld is how many keys an answer names.
+const maxHeld = 1000
+
+func releaseUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpRelease] = gate.Acting(nil, release, gate.Tells(releaseElements))
+	all[kms.OpReleaseRestored] = gate.Acting(nil, releaseRestored)
+}
+
+func releaseElements(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
+	return []audit.Pair{audit.Bool("released", a.Released), audit.Int("held", int64(a.Held)),
+		audit.Int("passed", int64(a.Passed)), audit.Int("aheadSeconds", a.AheadSeconds)}
+}
+
+// release ends every hold, and sets log time back to the clocks, in one transaction.
+func release(ctx context.Context, caller *gate.Request, q *ceremony.ReleaseRequest) (any, uint64, error) {
+	r, err := caller.Background(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer r.Release()
+	var a *ceremony.ReleaseAnswer
+	_, err = r.Commit(ctx, func() (*gate.Change, error) {
+		now := r.LogNow()
+		a = heldNow(r, now)
+		if a.Released = !q.DryRun && (a.Passed == 0 || q.Destroy || q.Agreed == a.List); !a.Released {
+			return nil, nil
+		}
+		return releasing(r.View.State(), now, a), nil
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return a, r.View.Index(), nil
+}
+
+// releaseRestored is release for callers that cannot be asked.
+func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	answer, index, err := release(ctx, r, &ceremony.ReleaseRequest{})
+	if err != nil {
+		return nil, 0, err
+	}
+	if a := answer.(*ceremony.ReleaseAnswer); !a.Released {
+		return nil, 0, kms.Errorf(kms.CodeConflict, "Nothing was released: it would destroy keys whose date has "+
+			"passed (%d). 'lockstep operator snapshot release' of this release names them and asks.", a.Passed)
+	}
+	return &kms.Empty{}, index, nil
+}
+
+// heldNow says what a release at now would let go on.
+func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
+	held := Held(r.View, r.Replica.Seen(r.View.State()), now, math.MaxInt)
+	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
+	a.Keys = append([]ceremony.HeldKey{}, held[:min(len(held), maxHeld)]...)
+	list := sha256.New()
+	for _, k := range held {
+		if k.Passed {
+			a.Passed++
+			fmt.Fprintln(list, k.ARN, k.What, k.Date.UnixMilli())
+		}
+	}
+	if a.Passed > 0 {
+		a.List = hex.EncodeToString(list.Sum(nil)[:16])
+	}
+	if ahead := r.View.LogTime() - now; ahead > fsm.TimeAhead {
+		a.AheadSeconds, a.SetBack = ahead/1000, level.Taken(r.View.State(), level.SeenTime)
+	}
+	return a
+}
+
+// releasing returns the change of a release, or nil when there is nothing to release.
+func releasing(v *fsm.View, now int64, a *ceremony.ReleaseAnswer) *gate.Change {
+	restored, _ := v.Revision(fsm.KindRestore, fsm.SwitchID)
+	c := &gate.Change{Event: "hold.released"}
+	mark := func(id fsm.ID) {
+		c.Writes = append(c.Writes,
+			fsm.Write{Kind: fsm.KindRestore, ID: id, Revision: v.NextRevision(fsm.KindRestore, id), Body: []byte{0}})
+	}
+	if v.Held() {
+		c.Event = "restore.released"
+		mark(fsm.ReleasedID)
+		c.Guard(fsm.Guard{Kind: fsm.KindRestore, ID: fsm.SwitchID, Revision: restored})
+	} else if a.Held > 0 && v.Clock().Seen == 0 { // without a Clock this record says up to when a person has agreed
+		mark(fsm.ReleasedID)
+	}
+	if a.SetBack {
+		mark(fsm.SetBackID)
+	}
+	if clock := v.Clock(); clock.Seen > 0 {
+		write, guard := v.PutClock(clock.Released(now))
+		c.Writes = append(c.Writes, write)
+		c.Guard(guard)
+	}
+	if len(c.Writes) == 0 {
+		return nil
+	}
+	return c
+}

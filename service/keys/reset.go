@@ -1,0 +1,101 @@
+package keys
+
+import (
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// resetKeyPolicy gives a key the default policy without asking the policy that it has. A threshold of key shares stands
+// in for that: whoever has them could read the key from a backup anyway. It writes what PutKeyPolicy writes, so it
+// needs no level.
+func resetKeyPolicy(r *gate.Request, q *kms.ResetKeyPolicyRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	k, err := keyToReset(r, r.Key)
+	if err != nil {
+		return nil, err
+	}
+	r.Resource(k.ARN, gate.TypeKey)
+	shares, err := r.KeyShares(q.KeyShares, ceremony.ResetTerms(k.ARN))
+	if err != nil {
+		return nil, err
+	}
+	proven, err := r.ProveShares(shares)
+	if err != nil {
+		return nil, err
+	}
+	c := &gate.Change{Event: "policy.changed", Guards: append(guardKey(r, k, r.Key), proven)}
+	changed, answer := k.Key, resetAnswer(r, &k.Key)
+	if !k.DefaultPolicy {
+		answer.PreviousPolicy = k.Policy.Document.Text
+	}
+	if err := writePolicy(r, c, &changed, answer.PreviousPolicy, ""); err != nil {
+		return nil, err
+	}
+	c.Answer = answer
+	return finish(r, c, &changed)
+}
+
+// ResetTerms returns what holders agree to when the policy of a key is reset. r has the operator account as its scope.
+func ResetTerms(r *gate.Request, key string) (ceremony.Terms, error) {
+	ref, err := r.ParseKey(key)
+	if err != nil {
+		return ceremony.Terms{}, err
+	}
+	k, err := keyToReset(r, ref)
+	if err != nil {
+		return ceremony.Terms{}, err
+	}
+	return ceremony.ResetTerms(k.ARN), nil
+}
+
+// keyToReset finds a key of any account. An alias name is one of the request's account, and a key id is looked for
+// there first.
+func keyToReset(r *gate.Request, ref kms.KeyRef) (*catalog.Key, error) {
+	s := r.Scope
+	if ref.Scope.Account != "" {
+		s.Account = ref.Scope.Account
+	}
+	k, _, err := r.LookUp(s, ref)
+	if err != nil && ref.Scope.Account == "" && ref.Alias == "" {
+		if raw, malformed := kms.KeyIDBytes(ref.ID); malformed == nil {
+			if other := r.View.KeyAnywhere(s.Region, raw); other != nil && other.ID == ref.ID {
+				k, err = other, nil
+			}
+		}
+	}
+	switch {
+	case err != nil:
+		return nil, gate.NotFound(err, "There is no such key in the region %s. Name an alias of another account by "+
+			"its ARN, and another region with --region.", kms.Printable(s.Region))
+	case k.Managed != "":
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s is a managed key, whose policy nobody changes.", k.ARN)
+	case k.Destroying:
+		return nil, kms.Errorf(kms.CodeInvalidState, "%s is being destroyed.", k.ARN)
+	}
+	return k, nil
+}
+
+func resetAnswer(r *gate.Request, k *kms.Key) *kms.ResetKeyPolicyAnswer {
+	arn := kms.ARN(r.Partition, k.Scope, "key/"+k.ID)
+	return &kms.ResetKeyPolicyAnswer{KeyID: arn, KeyState: k.StateAt(r.LogNow()), DeletionDate: deletionDate(r, k)}
+}
+
+func deletionDate(r *gate.Request, k *kms.Key) *time.Time { return Metadata(r, k).Key.DeletionDate }
+
+func replayedReset(r *gate.Request, rs *gate.Records) (*kms.Key, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	k, err := gate.Record[kms.Key](rs, fsm.KindKey)
+	if err == nil {
+		keyResource(r, k)
+	}
+	return k, err
+}

@@ -1,0 +1,253 @@
+package keys
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+func rotationUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpEnableKeyRotation] = gate.Changing(nil, enableRotation, gate.Replay(replayedKey, rotation), gate.Asks(ofRotation))
+	all[kms.OpDisableKeyRotation] = gate.Changing(nil, disableRotation, gate.Replay(replayedKey, rotation))
+	all[kms.OpRotateKeyOnDemand] = gate.Changing(nil, rotateOnDemand, replayKey)
+	all[kms.OpGetKeyRotationStatus] = gate.Reading(nil, rotationStatus)
+	all[kms.OpListKeyRotations] = gate.Reading(nil, listRotations)
+}
+
+func ofRotation(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name string) (policy.Values, bool) {
+	return gate.When(name, "kms:rotationperiodindays", strconv.Itoa(gate.OrElse(q.RotationPeriodInDays, defaultRotation)))
+}
+
+// nextRotation returns when a key is rotated whose period begins at a time: up to a day later, so that
+// keys that were made together are not all rotated together.
+func nextRotation(from int64, period int32) int64 {
+	return from + int64(period)*day + rand.Int64N(day)
+}
+
+// rotates refuses keys that have no rotation of their own.
+func rotates(k *catalog.Key, onDemand bool) error {
+	switch {
+	case k.Spec != kms.SymmetricDefault:
+		return kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec).WithoutText()
+	case k.ImportsRotations() && !onDemand:
+		return kms.Errorf(kms.CodeUnsupported, "%s origin is %s which is not valid for this operation.", k.ARN, k.Origin)
+	case k.Replica():
+		return kms.Errorf(kms.CodeUnsupported, "%s is not a multi-region primary key.", k.ARN)
+	}
+	return nil
+}
+
+// enableRotation begins a period now, also where one is running.
+func enableRotation(r *gate.Request, q *kms.EnableKeyRotationRequest) (*gate.Change, error) {
+	period := int32(gate.OrElse(q.RotationPeriodInDays, defaultRotation))
+	return setRotation(r, "key.rotation_enabled", &kms.Rotation{Period: period, Next: nextRotation(r.LogNow(), period)})
+}
+
+func disableRotation(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
+	return setRotation(r, "key.rotation_disabled", nil)
+}
+
+// setRotation writes the automatic rotation of a key; a primary key has it for all its replicas.
+func setRotation(r *gate.Request, event string, to *kms.Rotation) (*gate.Change, error) {
+	k, c, err := begin(r, event)
+	if err == nil {
+		err = rotates(k, false)
+	}
+	if err != nil {
+		return nil, err
+	}
+	changed := k.Key
+	changed.Rotation = to
+	c.Answer = rotation(r, &changed)
+	if c, err = finish(r, c, &changed); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// rotation tells how a key is rotated. The primary key of a multi-Region key says it for all.
+func rotation(r *gate.Request, k *kms.Key) *kms.KeyRotationStatusAnswer {
+	answer := &kms.KeyRotationStatusAnswer{KeyID: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), OnDemandRotations: int(k.OnDemand)}
+	leaves := k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion
+	if k.Rotation == nil || leaves {
+		return answer
+	}
+	answer.KeyRotationEnabled = true
+	answer.RotationPeriodInDays = int(k.Rotation.Period)
+	answer.NextRotationDate = kms.When(k.Rotation.Next)
+	return answer
+}
+
+func rotationStatus(r *gate.Request, _ *kms.KeyRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	shown := k.Key
+	if primary, err := primaryOf(r, k); err != nil {
+		return nil, err
+	} else if primary != nil {
+		shown.Rotation, shown.OnDemand = primary.Rotation, primary.OnDemand
+	}
+	return rotation(r, &shown), nil
+}
+
+// rotateOnDemand makes new material the current one: of imported keys the announced, else random. The
+// automatic date stays where it is.
+func rotateOnDemand(r *gate.Request, _ *kms.KeyRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "key.rotated")
+	if err == nil {
+		err = rotates(k, true)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if k.OnDemand >= maxOnDemand {
+		return nil, kms.Errorf(kms.CodeLimitExceeded, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", k.ARN)
+	}
+	changed := k.Key
+	changed.OnDemand++
+	related, err := related(r, k, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := rotate(r, c, k, &changed, related, kms.RotationOnDemand); err != nil {
+		return nil, err
+	}
+	c.Answer = Metadata(r, &changed)
+	return c, nil
+}
+
+// present reports whether imported material is there and has not expired, though the scheduler may be late.
+func present(m *kms.Material, now int64) bool {
+	return !m.Missing && (m.Expires == 0 || now < m.Expires)
+}
+
+// rotate gives a key, changed from k, a new current material, and the same one to its related keys. It
+// writes them all.
+func rotate(r *gate.Request, c *gate.Change, k *catalog.Key, changed *kms.Key, related []*catalog.Key, how kms.RotationType) error {
+	now := r.LogNow()
+	m := kms.Material{Version: k.NextVersion(), ID: newMaterialID(), Created: now}
+	if k.ImportsRotations() {
+		if k.Announced == nil || !present(k.Announced, now) {
+			return kms.Errorf(kms.CodeInvalidState, "No available key material pending rotation for the key: %s.", k.ARN)
+		}
+		m = *k.Announced
+	}
+	m.Rotated, m.Rotation = now, how
+	changed.Materials = append(slices.Clone(k.Materials), m)
+	changed.Announced = nil
+	if err := writeKey(r, c, changed); err != nil {
+		return err
+	}
+	for _, other := range related {
+		theirs := other.Key
+		their := m
+		if k.ImportsRotations() {
+			if other.Announced == nil || !present(other.Announced, now) || other.Announced.ID != m.ID {
+				return kms.Errorf(kms.CodeInvalidState, "The key material pending rotation is not imported into %s yet.", other.ARN)
+			}
+			their.Created, their.Expires, their.Description = other.Announced.Created, other.Announced.Expires, other.Announced.Description
+		}
+		theirs.Materials = append(slices.Clone(other.Materials), their)
+		theirs.Announced = nil
+		if err := writeKey(r, c, &theirs); err != nil {
+			return err
+		}
+	}
+	if k.ImportsRotations() {
+		return nil
+	}
+	plain, err := r.Generate(k.Spec)
+	if err != nil {
+		return err
+	}
+	return writeMaterial(r, c, changed, m, kms.Sensitive(plain))
+}
+
+// allMaterial has a listing include material that no rotation made.
+const allMaterial = "ALL_KEY_MATERIAL"
+
+func listRotations(r *gate.Request, q *kms.ListKeyRotationsRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	if k.Spec != kms.SymmetricDefault {
+		return nil, kms.Errorf(kms.CodeUnsupported, "%s key spec is %s: symmetric encryption keys only are rotated.", k.ARN, k.Spec)
+	}
+	p, err := paging.Of(r, q.Marker, q.Limit, 100)
+	if err != nil {
+		return nil, err
+	}
+	position := func(m kms.Material) string { // Merged material follows the key's own of the same version.
+		at := string(binary.BigEndian.AppendUint32(nil, m.Version))
+		if slices.Contains(k.Merged, m) {
+			at += m.ID
+		}
+		return at
+	}
+	all := slices.DeleteFunc(k.AllMaterials(), func(m kms.Material) bool {
+		return position(m) <= p.After || q.IncludeKeyMaterial != allMaterial && m.Rotation == ""
+	})
+	slices.SortFunc(all, func(a, b kms.Material) int { return cmp.Compare(position(a), position(b)) })
+	shown, next := paging.Cut(p, all, position)
+	answer := &kms.ListKeyRotationsAnswer{Rotations: make([]kms.RotationEntry, len(shown)), NextMarker: next}
+	for i := range shown {
+		answer.Rotations[i], err = rotationEntry(r, k, &shown[i])
+		if err != nil {
+			return nil, err
+		}
+	}
+	return answer, nil
+}
+
+// rotationEntry describes one material of a key.
+func rotationEntry(r *gate.Request, k *catalog.Key, m *kms.Material) (kms.RotationEntry, error) {
+	e := kms.RotationEntry{KeyID: k.ARN, KeyMaterialID: m.ID, RotationDate: kms.When(m.Rotated), RotationType: m.Rotation, KeyMaterialState: "NON_CURRENT"}
+	switch {
+	case k.Announced != nil && m.ID == k.Announced.ID:
+		state, err := announcedState(r, k)
+		if err != nil {
+			return e, err
+		}
+		e.KeyMaterialState = state
+	case m.ID == k.Current().ID:
+		e.KeyMaterialState = "CURRENT"
+	}
+	if k.Origin != kms.OriginExternal || madeHere(k, m.ID) {
+		return e, nil
+	}
+	e.KeyMaterialDescription, e.ImportState = m.Description, "IMPORTED"
+	switch {
+	case !present(m, r.LogNow()):
+		e.ImportState = "PENDING_IMPORT"
+	case m.Expires > 0:
+		e.ExpirationModel, e.ValidTo = kms.MaterialExpires, kms.When(m.Expires)
+	default:
+		e.ExpirationModel = kms.MaterialDoesNotExpire
+	}
+	return e, nil
+}
+
+// announcedState says what keeps announced material from becoming the current one.
+func announcedState(r *gate.Request, k *catalog.Key) (string, error) {
+	related, err := related(r, k, nil)
+	if err != nil {
+		return "", err
+	}
+	for _, other := range append(related, k) {
+		if other.Announced == nil || !present(other.Announced, r.LogNow()) {
+			return "PENDING_MULTI_REGION_IMPORT_AND_ROTATION", nil
+		}
+	}
+	return "PENDING_ROTATION", nil
+}

@@ -1,0 +1,53 @@
+package keys
+
+import (
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+)
+
+// Key stores outside the cluster are AWS KMS's; none is served. Who may ask is told so, whatever store the request
+// names: there is no list that could tell one from another. Nothing is proposed.
+
+func storeUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpCreateCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CreateCustomKeyStoreRequest])
+	all[kms.OpUpdateCustomKeyStore] = gate.Reading(nil, refuseStore[kms.UpdateCustomKeyStoreRequest])
+	all[kms.OpDeleteCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpConnectCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpDisconnectCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpDescribeCustomKeyStores] = gate.Reading(checkDescribeStores, describeStores)
+}
+
+// ErrStores is the refusal of what would need a key store outside the cluster.
+func ErrStores(instead string) error {
+	return kms.Errorf(kms.CodeUnsupported, "Key stores outside the cluster are not served: %s.", instead)
+}
+
+// refuseStore answers callers who may use key stores.
+func refuseStore[Q any](r *gate.Request, _ *Q) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	return nil, ErrStores("keys are made and kept by the cluster itself")
+}
+
+func checkDescribeStores(_ *gate.Request, q *kms.DescribeCustomKeyStoresRequest) error {
+	if q.CustomKeyStoreID != "" && q.CustomKeyStoreName != "" {
+		return kms.Errorf(kms.CodeValidation, "A key store is named by CustomKeyStoreId or by CustomKeyStoreName, not by both.")
+	}
+	return nil
+}
+
+// describeStores lists the key stores that there are: none.
+func describeStores(r *gate.Request, q *kms.DescribeCustomKeyStoresRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	if name := q.CustomKeyStoreID + q.CustomKeyStoreName; name != "" { // one of the two is empty
+		return nil, kms.Errorf(kms.CodeCustomKeyStoreNotFound, "The key store %s does not exist.", kms.Printable(name))
+	}
+	if _, err := paging.Of(r, q.Marker, q.Limit, 1); err != nil {
+		return nil, err
+	}
+	return &kms.DescribeCustomKeyStoresAnswer{CustomKeyStores: []kms.CustomKeyStoreEntry{}}, nil
+}

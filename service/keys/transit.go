@@ -1,0 +1,175 @@
+package keys
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/policy"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// Messages of Vault's door, which sees the versions of a key:
+//
+//	OpDescribeKey              *TransitDescribeRequest -> *TransitKey
+//	OpListAliases              *TransitListRequest     -> *TransitNames
+//	OpScheduleKeyDeletion      *TransitDeleteRequest   -> *kms.KeyAnswer
+//	OpDisableKey, OpEnableKey  *MinVersionsRequest     -> *kms.KeyAnswer
+type (
+	// TransitDescribeRequest asks for a TransitKey.
+	TransitDescribeRequest struct {
+		KeyID string `is:"required,Key"`
+	}
+
+	// TransitKey is a key's metadata with its versions and transit settings.
+	TransitKey struct {
+		kms.KeyMetadata
+		Materials                []kms.Material // shared with the catalog: not to be changed
+		RotationDays             int
+		Derived, DeletionAllowed bool
+	}
+
+	// TransitListRequest asks for the names of transit keys that sort after one. Limit 0 asks for all.
+	TransitListRequest struct {
+		After string
+		Limit int
+	}
+
+	// TransitNames are in ascending order.
+	TransitNames struct{ Names []string }
+
+	// TransitDeleteRequest schedules the deletion of a key and deletes the alias that KeyID is, in one change.
+	TransitDeleteRequest struct {
+		KeyID string `is:"required,Key"`
+	}
+
+	// MinVersionsRequest sets the oldest versions that decrypt and encrypt; nil leaves one as it is. Raising a minimum disables
+	// versions and lowering it enables them, which needs the same right as for the whole key.
+	MinVersionsRequest struct {
+		KeyID                string `is:"required,Key"`
+		MinDecryptionVersion *int
+		MinEncryptionVersion *int
+	}
+)
+
+func transitUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpDescribeKey].Or(gate.Reading(nil, describeTransit))
+	all[kms.OpListAliases].Or(gate.Reading(nil, listTransit))
+	all[kms.OpScheduleKeyDeletion].Or(gate.Changing(nil, deleteTransit, replayDeletion, gate.Knows(ofTransitDeletion), gate.Tells(deletionElements)))
+	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
+		all[op].Or(gate.Changing(noteMinVersions, setMinVersions, replayKey, gate.Knows(trailingDays)))
+	}
+}
+
+func describeTransit(r *gate.Request, _ *TransitDescribeRequest) (any, error) {
+	k, err := r.UseKey(r.Key, r.Op.Action, nil)
+	if err != nil {
+		return nil, err
+	}
+	primary, err := primaryOf(r, k)
+	if err != nil {
+		return nil, err
+	}
+	return &TransitKey{KeyMetadata: Metadata(r, &k.Key).Key, Materials: k.Materials,
+		RotationDays: rotation(r, &cmp.Or(primary, k).Key).RotationPeriodInDays,
+		Derived:      k.Derived(), DeletionAllowed: k.Tags[kms.TagDeletionAllowed] == "true"}, nil
+}
+
+func noteMinVersions(r *gate.Request, q *MinVersionsRequest) error {
+	if q.MinDecryptionVersion != nil {
+		r.NoteInt("minDecryptionVersion", *q.MinDecryptionVersion)
+	}
+	if q.MinEncryptionVersion != nil {
+		r.NoteInt("minEncryptionVersion", *q.MinEncryptionVersion)
+	}
+	return nil
+}
+
+func setMinVersions(r *gate.Request, q *MinVersionsRequest) (*gate.Change, error) {
+	k, c, err := begin(r, "key.versions_limited")
+	if err != nil {
+		return nil, err
+	}
+	if err := r.View.Allow(level.MinVersions); err != nil {
+		return nil, err
+	}
+	changed := k.Key
+	changed.MinDecryption = gate.OrElse(q.MinDecryptionVersion, k.MinDecryption)
+	changed.MinEncryption = gate.OrElse(q.MinEncryptionVersion, k.MinEncryption)
+	switch latest := int(k.Current().Version); {
+	case max(changed.MinDecryption, changed.MinEncryption) > latest:
+		return nil, kms.Errorf(kms.CodeValidation, "A minimum version cannot be above the latest version, which is %d.", latest)
+	case changed.MinEncryption != 0 && changed.MinEncryption < changed.MinDecryption:
+		return nil, kms.Errorf(kms.CodeValidation, "min_encryption_version must be 0, or at least min_decryption_version.")
+	}
+	// One request can do both, and the key may have changed since the door chose the operation.
+	if changed.MinDecryption > k.MinDecryption || changed.MinEncryption > k.MinEncryption {
+		err = r.AllowKey(k, kms.OpDisableKey.Action, r.Key.Alias, nil)
+	}
+	if err == nil && (changed.MinDecryption < k.MinDecryption || changed.MinEncryption < k.MinEncryption) {
+		err = r.AllowKey(k, kms.OpEnableKey.Action, r.Key.Alias, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return finish(r, c, &changed)
+}
+
+func listTransit(r *gate.Request, q *TransitListRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	const page = 1000
+	answer := new(TransitNames)
+	for after := kms.TransitAlias(q.After); ; {
+		aliases := r.View.Aliases(r.Scope, after, page)
+		for _, a := range aliases {
+			if after = a.Name; strings.HasPrefix(a.Name, kms.ManagedAliasPrefix) {
+				continue
+			}
+			if answer.Names = append(answer.Names, kms.TransitName(a.Name)); len(answer.Names) == q.Limit {
+				return answer, nil
+			}
+		}
+		if len(aliases) < page {
+			return answer, nil
+		}
+	}
+}
+
+func ofTransitDeletion(f *gate.Facts, name string) (policy.Values, bool) {
+	if name == "kms:schedulekeydeletionpendingwindowindays" {
+		return gate.One(strconv.Itoa(defaultWindow))
+	}
+	return trailingDays(f, name)
+}
+
+func deleteTransit(r *gate.Request, _ *TransitDeleteRequest) (*gate.Change, error) {
+	c, err := scheduleDeletion(r, &kms.ScheduleKeyDeletionRequest{}) // guards the key and its alias
+	if err != nil {
+		return nil, err
+	}
+	k, _, err := r.LookUp(r.Scope, r.Key)
+	if err != nil {
+		return nil, err
+	}
+	if k.Tags[kms.TagDeletionAllowed] != "true" {
+		return nil, kms.Errorf(kms.CodeInvalidState, "deletion is not allowed for this key: its config does not have deletion_allowed")
+	}
+	alias, err := r.View.Alias(r.Scope, r.Key.Alias)
+	if err != nil {
+		return nil, err
+	}
+	q := &auth.Query{Action: kms.OpDeleteAlias.Action, Resource: aliasResource(r, alias.Name), ResourceAccount: r.Scope.Account}
+	if err := r.Allow(q, gate.Facts{Alias: alias.Name}); err != nil {
+		return nil, err
+	}
+	if err := r.AllowKey(k, q.Action, alias.Name, nil); err != nil {
+		return nil, err
+	}
+	return c, c.Delete(r, fsm.Ref{Kind: fsm.KindAlias, ID: alias.Record}, &alias.Alias)
+}

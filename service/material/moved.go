@@ -1,0 +1,110 @@
+package material
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"golang.org/x/crypto/chacha20poly1305"
+
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// VaultOverhead is the least by which a ciphertext of Vault's is longer than its plaintext.
+const VaultOverhead = 12 + 16
+
+// vaultKeySize returns the length of a cipher's keys, or why the cipher is not served.
+func vaultKeySize(name string) (int, error) {
+	switch {
+	case name == kms.VaultAES128:
+		return 16, nil
+	case name == kms.VaultAES256:
+		return 32, nil
+	case name != kms.VaultChaCha && name != kms.VaultXChaCha:
+		return 0, kms.Errorf(kms.CodeValidation, "Symmetric material from Vault needs its cipher, such as %s.", kms.VaultAES256)
+	case FIPS():
+		return 0, kms.Errorf(kms.CodeUnsupported, "The cipher %s is not available in FIPS mode.", name)
+	}
+	return chacha20poly1305.KeySize, nil
+}
+
+// ParseVault is ParseImport for a symmetric key of Vault's. An AES-128 key is filled up with zeros.
+func ParseVault(cipher string, plain []byte) (secret.Bytes, error) {
+	size, err := vaultKeySize(cipher)
+	if err != nil {
+		return nil, err
+	}
+	if len(plain) != size {
+		return nil, errImport(kms.SymmetricDefault, fmt.Errorf("%d bytes for %s", len(plain), cipher))
+	}
+	stored := make(secret.Bytes, SymmetricSize)
+	copy(stored, plain)
+	return stored, nil
+}
+
+// DecryptVault opens what Vault's transit engine encrypted with this material, see DESIGN.md. Nothing here encrypts in that form. A key
+// that is not derived ignores the context. The errors are those of Decrypt.
+func (k *Key) DecryptVault(form kms.VaultForm, ciphertext, context, associated []byte) ([]byte, error) {
+	if k.spec != kms.SymmetricDefault {
+		return nil, errAlgorithm(kms.AlgorithmSymmetricDefault, k.spec)
+	}
+	size, err := vaultKeySize(form.Cipher)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.pin(); err != nil {
+		return nil, err
+	}
+	defer k.mu.RUnlock()
+	key, err := deriveVault(form.KDF, k.plain[:size], context)
+	if err != nil {
+		return nil, err
+	}
+	defer secret.Wipe(key)
+	a, err := vaultAEAD(form.Cipher, key)
+	if err != nil {
+		return nil, err
+	}
+	if len(ciphertext) < a.NonceSize() {
+		return nil, errInvalid()
+	}
+	plaintext, err := a.Open(nil, ciphertext[:a.NonceSize()], ciphertext[a.NonceSize():], associated)
+	if err != nil {
+		return nil, errInvalid()
+	}
+	return plaintext, nil
+}
+
+// deriveVault returns the key of one context, for the caller to wipe.
+func deriveVault(kdf string, key, context []byte) ([]byte, error) {
+	switch kdf {
+	case "":
+		return clone(key), nil
+	case kms.VaultHKDF:
+		return hkdf.Key(sha256.New, key, nil, string(context), len(key))
+	case kms.VaultCounterKDF:
+		h := hmac.New(sha256.New, key)
+		h.Write(slices.Concat([]byte{0, 0, 0, 0}, context, []byte{0, 0, 1, 0})) // round 0, of 256 bits
+		return h.Sum(nil), nil
+	}
+	return nil, errUnusable(fmt.Errorf("key derivation %s", kdf))
+}
+
+func vaultAEAD(name string, key []byte) (cipher.AEAD, error) {
+	switch name {
+	case kms.VaultChaCha:
+		return chacha20poly1305.New(key)
+	case kms.VaultXChaCha:
+		return chacha20poly1305.NewX(key)
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block) // reads the nonce from the ciphertext, and FIPS mode allows it
+}

@@ -1,0 +1,280 @@
+package merge
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/internal/secret"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/material"
+	"github.com/lockstep-kms/lockstep/service/secrets"
+)
+
+// maxValueBytes is the size of values after which a transaction takes no further version of a secret.
+const maxValueBytes = 96 << 10
+
+func (m *merger) secretARN(s *kms.Secret) string {
+	return secrets.ARN(m.caller.Partition, s.Scope, s.Name)
+}
+
+// secretSteps returns a step for each secret in which the backup differs.
+func (m *merger) secretSteps(now *catalog.View) (all []step) {
+	each(m.from, fsm.KindSecret, now, func(s *kms.Secret) {
+		if m.named.all() || m.named.secrets[m.secretARN(s)] || slices.ContainsFunc(s.Versions, m.underNamedKey(s)) {
+			all = append(all, func(r *gate.Request) (*plan, error) { return m.planSecret(r, s) })
+		}
+	})
+	return all
+}
+
+func (m *merger) underNamedKey(s *kms.Secret) func(kms.SecretVersion) bool {
+	return func(v kms.SecretVersion) bool { return m.named.keys[m.keyARN(&kms.Key{Scope: s.Scope, ID: v.KeyID})] }
+}
+
+// secretMerge is the merge of one secret.
+type secretMerge struct {
+	*merger
+	r            *gate.Request
+	p            *plan
+	ours, theirs *kms.Secret
+	arn          string
+	size         int // bytes of the values that the plan writes
+}
+
+// planSecret adds the versions of a secret that the cluster lacks. If both histories wrote the secret, the backup's
+// versions get new numbers and the present value is written once more after them, so that readers get what they got.
+func (m *merger) planSecret(r *gate.Request, theirs *kms.Secret) (*plan, error) {
+	p, ids := &plan{Change: gate.Change{Event: "secret.merged"}}, r.View.IDs()
+	s := &secretMerge{merger: m, r: r, p: p, theirs: theirs, arn: m.secretARN(theirs)}
+	ref := ids.Secret(theirs.Scope, theirs.Name)
+	var err error
+	if s.ours, err = live[kms.Secret](r.View, ref); err != nil {
+		return m.unreadable(p, "secret", s.arn, err)
+	}
+	if s.ours == nil {
+		if why := m.destroyedSecret(r.View, theirs); why != "" && !m.named.secrets[s.arn] {
+			p.leave("secret", s.arn, "%s; name it (--secret) to bring it back", why)
+			return p, nil
+		}
+		s.ours = new(*theirs)
+		s.ours.Versions = nil
+	}
+	if m.reusedName(r.View.State(), s.ours, theirs) && !m.named.secrets[s.arn] {
+		p.leave("secret", s.arn, "may have been destroyed before its name was used again; name it (--secret) to add it")
+		return p, nil
+	}
+	if err := s.addVersions(); err != nil || len(p.Writes) == 0 {
+		return p, err
+	}
+	for len(s.ours.Versions) > secrets.MaxVersions { // As at a write, the oldest destroyed versions are not listed.
+		at := slices.IndexFunc(s.ours.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
+		s.ours.Versions = slices.Delete(s.ours.Versions, at, at+1)
+	}
+	p.Guard(r.View.Guard(ref))
+	s.ours.Updated = r.LogNow()
+	return p, p.Put(r, ref, s.ours, ids.SecretsOf(theirs.Scope.Account))
+}
+
+func (s *secretMerge) addVersions() error {
+	current := s.ours.Current()
+	theirs := s.theirs.Version(current.Version)
+	diverged := current.Version > 0 && (theirs == nil || !s.sameVersion(current, *theirs))
+	for _, v := range s.theirs.Versions {
+		if v.Destroyed {
+			// An older value must not take its place.
+			if !diverged && s.liveVersions() < secrets.MaxVersions && v.Version > s.ours.Current().Version {
+				s.ours.Versions = append(s.ours.Versions, v)
+			}
+			continue
+		}
+		number, why := s.place(v, diverged)
+		if number == 0 && why == "" {
+			continue
+		}
+		if why == "" && s.size > maxValueBytes && !s.previewing() {
+			s.p.partial = true
+			break
+		}
+		if why == "" {
+			why = s.write(s.from, v, number)
+			if why != "" && !s.named.secrets[s.arn] { // Without this version, an older value might become current.
+				*s.p = plan{}
+				s.p.leave("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version,
+					why)
+				return s.r.Hold.Sealing()
+			}
+		}
+		switch {
+		case why != "":
+			s.p.leave("secret", s.arn, "has a version %d that %s", v.Version, why)
+		case number == v.Version:
+			s.p.add("secret", s.arn, "gets version %d", number)
+		default:
+			s.p.add("secret", s.arn, "gets the backup's version %d as version %d", v.Version, number)
+		}
+	}
+	if !diverged || s.ours.Current().Version == current.Version {
+		return s.r.Hold.Sealing()
+	}
+	return s.keepCurrent(current)
+}
+
+// place returns the number that a version of the backup gets, or why it gets none. If the cluster has the version, it
+// returns neither.
+func (s *secretMerge) place(v kms.SecretVersion, diverged bool) (number int, why string) {
+	at := slices.IndexFunc(s.ours.Versions, func(ours kms.SecretVersion) bool { return s.sameVersion(ours, v) })
+	newest := s.ours.Current().Version
+	switch {
+	case at >= 0 && !s.ours.Versions[at].Destroyed:
+		return 0, ""
+	case s.liveVersions()+2 > secrets.MaxVersions && diverged, s.liveVersions() >= secrets.MaxVersions:
+		return 0, "is beyond the limit of versions"
+	case at >= 0:
+		number = s.ours.Versions[at].Version
+	case v.Version < newest && s.ours.Version(v.Version) == nil: // Old destroyed versions are no longer listed.
+		number = v.Version
+	case diverged:
+		return newest + 1, ""
+	default:
+		return max(v.Version, newest+1), ""
+	}
+	if !s.named.secrets[s.arn] {
+		return 0, "was destroyed on purpose; name the secret (--secret) to bring it back"
+	}
+	return number, ""
+}
+
+// liveVersions counts the versions that the secret has to list: the newest one, and those that are not destroyed.
+func (s *secretMerge) liveVersions() (n int) {
+	for i, v := range s.ours.Versions {
+		if !v.Destroyed || i == len(s.ours.Versions)-1 {
+			n++
+		}
+	}
+	return n
+}
+
+// sameVersion reports whether a version of the cluster is one of the backup, perhaps under another number.
+func (s *secretMerge) sameVersion(ours, theirs kms.SecretVersion) bool {
+	if ours.Created != theirs.Created || ours.KeyID != theirs.KeyID {
+		return false
+	}
+	if ours.Destroyed || theirs.Destroyed {
+		return ours.Version >= theirs.Version // A merge only raises numbers.
+	}
+	a, errOurs := s.open(s.r.View, ours)
+	defer secret.Wipe(a.plaintext)
+	b, errTheirs := s.open(s.from, theirs)
+	defer secret.Wipe(b.plaintext)
+	if errOurs != nil || errTheirs != nil {
+		return ours.Version == theirs.Version
+	}
+	return bytes.Equal(a.plaintext, b.plaintext)
+}
+
+// keepCurrent writes the version that was current before the merge once more, as the newest.
+func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
+	number := s.ours.Current().Version + 1
+	if current.Destroyed {
+		current.Version = number
+		s.ours.Versions = append(s.ours.Versions, current)
+		return nil
+	}
+	if why := s.write(s.r.View, current, number); why != "" {
+		*s.p = plan{}
+		s.p.leave("secret", s.arn, "has a current version that %s", why)
+		return s.r.Hold.Sealing()
+	}
+	s.p.add("secret", s.arn, "keeps its current value, as version %d", number)
+	return nil
+}
+
+// value is a decrypted version of the secret, with the material that it was encrypted under.
+type value struct {
+	plaintext []byte
+	key       *catalog.Key
+	version   uint32
+	material  *material.Key
+}
+
+// open decrypts a version of the secret in a view. The caller wipes the plaintext.
+func (s *secretMerge) open(in *catalog.View, v kms.SecretVersion) (opened value, err error) {
+	raw, err := kms.KeyIDBytes(v.KeyID)
+	if err != nil {
+		return opened, err
+	}
+	if opened.key, err = in.Key(s.theirs.Scope, raw); err != nil {
+		return opened, err
+	}
+	ciphertext, err := in.SecretValue(s.theirs, v.Version)
+	if err != nil {
+		return opened, err
+	}
+	header, err := material.ParseHeader(ciphertext)
+	if err != nil {
+		return opened, err
+	}
+	opened.version = header.KeyVersion
+	opened.plaintext, _, err = in.Decrypt(opened.key, header.KeyVersion, func(m *material.Key) ([]byte, error) {
+		opened.material = m
+		return m.Decrypt(nil, ciphertext, secrets.Context(s.theirs, v.Version))
+	})
+	return opened, err
+}
+
+// write plans a version of a view as the version of that number, or says why that cannot be. The value is encrypted
+// anew, since its context has the number.
+func (s *secretMerge) write(in *catalog.View, v kms.SecretVersion, number int) (why string) {
+	opened, err := s.open(in, v)
+	if err != nil {
+		return "does not decrypt"
+	}
+	defer secret.Wipe(opened.plaintext)
+	context := secrets.Context(s.theirs, number)
+	ciphertext, err := opened.material.Encrypt(nil, opened.key.Raw, opened.version, context, opened.plaintext)
+	if err != nil {
+		return "cannot be encrypted"
+	}
+	if why := s.checkKey(opened, ciphertext, context); why != "" {
+		return why
+	}
+	ids, scope := s.r.View.IDs(), s.theirs.Scope
+	body := &kms.SecretValue{Schema: 1, Version: number, Ciphertext: ciphertext}
+	w, err := s.r.View.Put(ids.SecretValue(scope, s.theirs.Name, number), body,
+		ids.SecretValuesOf(scope.Account), ids.SecretValuesUnder(scope, v.KeyID))
+	if err != nil {
+		return "cannot be sealed"
+	}
+	s.p.Writes, s.size = append(s.p.Writes, w), s.size+len(w.Body)
+	v.Version = number
+	s.ours.Versions = slices.DeleteFunc(s.ours.Versions, func(o kms.SecretVersion) bool { return o.Version == number })
+	s.ours.Versions = append(s.ours.Versions, v)
+	slices.SortFunc(s.ours.Versions, func(a, b kms.SecretVersion) int { return cmp.Compare(a.Version, b.Version) })
+	return ""
+}
+
+// checkKey says why the cluster could not keep a value: its key must decrypt it and must not be about to be deleted.
+func (s *secretMerge) checkKey(opened value, ciphertext []byte, context map[string]string) (why string) {
+	k, err := s.r.View.Key(s.theirs.Scope, opened.key.Raw)
+	switch {
+	case err == nil && (k.State == kms.StatePendingDeletion || k.State == kms.StatePendingReplicaDeletion):
+		return "needs key " + k.ID + ": cancel its deletion, and merge again"
+	case s.coming[opened.key.ARN]:
+		return ""
+	case err == nil:
+		s.p.Guard(k.Guard())
+		var plaintext []byte
+		plaintext, _, err = s.r.View.Decrypt(k, opened.version, func(m *material.Key) ([]byte, error) {
+			return m.Decrypt(nil, ciphertext, context)
+		})
+		secret.Wipe(plaintext)
+	}
+	if err != nil {
+		return "needs key " + opened.key.ID + ": name that too (--key)"
+	}
+	return ""
+}

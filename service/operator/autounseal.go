@@ -1,0 +1,156 @@
+package operator
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/seal/provider"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// The seal configuration has the keys of providers that unseal, under its MAC. A rekey replaces the whole configuration, so it ends them all.
+
+func unsealUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpGetAutoUnseal] = gate.Reading(nil, getAutoUnseal)
+	all[kms.OpAddAutoUnseal] = gate.Changing(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh, gate.Tells(unsealElements))
+	all[kms.OpRemoveAutoUnseal] = gate.Changing(nil, removeAutoUnseal, replayAutoUnseal, gate.Tells(unsealElements))
+}
+
+func unsealElements(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair {
+	names := make([]string, len(a.Keys))
+	for i, k := range a.Keys {
+		names[i] = k.Name
+	}
+	return []audit.Pair{audit.List("keys", names)}
+}
+
+func namesOf(c seal.Config) (all []string) {
+	for _, w := range c.Wrappers {
+		all = append(all, w.Name)
+	}
+	return all
+}
+
+func getAutoUnseal(r *gate.Request, _ *kms.Empty) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	c, _, err := r.View.SealConfig()
+	return unsealedBy(r, c), err
+}
+
+func replayAutoUnseal(r *gate.Request, _ *gate.Records) (any, error) {
+	return getAutoUnseal(r, nil)
+}
+
+func unsealedBy(r *gate.Request, c seal.Config) *ceremony.AutoUnsealAnswer {
+	a := &ceremony.AutoUnsealAnswer{Keys: []ceremony.AutoUnsealKey{}}
+	for _, w := range c.Wrappers {
+		a.Keys = append(a.Keys, ceremony.AutoUnsealKey{Name: w.Name, CreatedAt: kms.Time(w.Made), Void: w.Epoch != r.View.Epoch()})
+	}
+	return a
+}
+
+// AutoUnsealTerms returns what holders agree to when this node's provider is added. It refuses a node that has none.
+func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
+	if err := r.View.Allow(level.AutoUnseal); err != nil {
+		return ceremony.Terms{}, err
+	}
+	if r.Provider == nil {
+		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The configuration of this node names no provider "+
+			"that could unseal it: set auto_unseal, or ask a node that has it.")
+	}
+	at := r.ProviderAt
+	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
+		at += " of " + r.Node // The same setting stands for another TPM on every node.
+	}
+	return ceremony.AutoUnsealTerms(at), nil
+}
+
+// addAutoUnseal makes this node's provider keep a key that unseals. The caller needs a threshold of the key shares.
+func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	terms, err := AutoUnsealTerms(r)
+	if err != nil {
+		return nil, err
+	}
+	shares, err := r.KeyShares(q.KeyShares, terms)
+	if err != nil {
+		return nil, err
+	}
+	present, _, err := r.View.SealConfig()
+	if err != nil {
+		return nil, err
+	}
+	barrier := r.View.Barrier()
+	if err := barrier.Prove(present, texts(shares)); err != nil {
+		return nil, err
+	}
+	made, err := gate.Once(r, func() (*seal.Wrapper, error) {
+		w, err := provider.Wrap(r.Ctx, r.Provider, barrier, present)
+		if err != nil {
+			return nil, kms.Errorf(kms.CodeUnavailable, "The provider of this node did not keep a key: %s. Nothing was changed.", kms.PrintableTo(err.Error(), 1024)).WithCause(err)
+		}
+		return &w, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if ownKey(r, made.Name) {
+		return nil, kms.Errorf(kms.CodeValidation, "%s is a key of this very cluster, which cannot use it before it is unsealed: name one of another cluster in auto_unseal.", made.Name)
+	}
+	made.Made, made.Epoch = r.LogNow(), r.View.Epoch()
+	others := slices.DeleteFunc(slices.Clone(present.Wrappers), func(w seal.Wrapper) bool { return w.Name == made.Name })
+	return putWrappers(r, "auto_unseal.added", append(others, *made))
+}
+
+// ownKey reports whether a provider's key is one of this cluster.
+func ownKey(r *gate.Request, name string) bool {
+	ref, err := kms.ParseKeyRef(strings.TrimPrefix(name, provider.SchemeKMS))
+	if err != nil || ref.ID == "" {
+		return false
+	}
+	raw, err := kms.KeyIDBytes(ref.ID)
+	return err == nil && r.View.KeyAnywhere(ref.Scope.Region, raw) != nil
+}
+
+func removeAutoUnseal(r *gate.Request, q *ceremony.RemoveAutoUnsealRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	present, _, err := r.View.SealConfig()
+	if err != nil {
+		return nil, err
+	}
+	rest := slices.DeleteFunc(slices.Clone(present.Wrappers), func(w seal.Wrapper) bool { return w.Name == q.Name })
+	if len(rest) == len(present.Wrappers) {
+		return nil, kms.Errorf(kms.CodeNotFound, "No such key unseals the cluster; 'lockstep operator auto-unseal' lists those that do.")
+	}
+	return putWrappers(r, "auto_unseal.removed", rest)
+}
+
+func putWrappers(r *gate.Request, event string, all []seal.Wrapper) (*gate.Change, error) {
+	present, guard, err := r.View.SealConfig()
+	if err != nil {
+		return nil, err
+	}
+	next, err := r.View.Barrier().WithWrappers(present, all)
+	if err != nil {
+		return nil, err
+	}
+	body, err := next.Encode()
+	if err != nil {
+		return nil, err
+	}
+	c := &gate.Change{Event: event, Answer: unsealedBy(r, next)}
+	c.Guard(guard)
+	c.Writes = append(c.Writes, r.View.PutSealConfig(body))
+	return c, nil
+}

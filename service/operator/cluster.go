@@ -1,0 +1,141 @@
+// Package operator has the operations on the cluster: members, levels, settings, sealing, and the events and heads of the audit trail.
+package operator
+
+import (
+	"context"
+	"maps"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm/level"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// Bind binds what acts on the cluster itself, its settings and its audit trail.
+func Bind(t *gate.Table) {
+	maps.Copy(t.Takers, map[string]gate.Taker{
+		"Setting":      gate.Texted(takeSetting),
+		"SettingValue": gate.Texted(takeSettingValue),
+		"Filter":       takeFilter,
+		"KeyShares":    takeKeyShares,
+		"DeletedKey":   gate.Texted(takeDeletedKey),
+	})
+	l := newLookups()
+	clusterUses(t.Uses)
+	settingUses(t.Uses)
+	anchorUses(t.Uses)
+	rekeyUses(t.Uses)
+	unsealUses(t.Uses)
+	l.bind(t.Uses)
+	t.Answers[questionKeys] = gate.Answering(takeKeys)
+	t.Answers[questionCopies] = gate.Answering(answerCopies)
+	t.Answers[questionStatus] = gate.Answering(answerStatus)
+	t.Answers[questionEvents] = gate.Answering(l.answerMember)
+}
+
+func clusterUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpReadMembers] = gate.Acting(nil, readMembers)
+	all[kms.OpGetClusterStatus] = gate.Acting(nil, clusterStatus)
+	all[kms.OpAllowMember] = gate.Acting(nil, allowMember)
+	all[kms.OpRemoveMember] = gate.Acting(nil, removeMember)
+	all[kms.OpPromoteMember] = gate.Acting(nil, promoteMember)
+	all[kms.OpDemoteMember] = gate.Acting(nil, demoteMember)
+	all[kms.OpTransferLeadership] = gate.Acting(nil, transferLeadership, gate.Tells(leaderElements))
+	all[kms.OpGetLevel] = gate.Acting(nil, getLevel)
+	all[kms.OpTakeLevel] = gate.Acting(nil, takeLevel)
+	all[kms.OpHoldLevel] = gate.Acting(checkHoldLevel, holdLevel)
+	all[kms.OpSaveSnapshot] = gate.Acting(nil, saveSnapshot)
+	all[kms.OpStageSnapshot] = gate.Acting(nil, stageSnapshot)
+	all[kms.OpRestoreSnapshot] = gate.Acting(nil, restoreSnapshot, gate.Tells(restoreElements))
+	all[kms.OpSeal] = gate.Acting(nil, sealNodes, gate.Urgent, gate.Tells(sealElements))
+}
+
+func sealElements(_ *gate.Request, a *kms.SealAnswer) []audit.Pair {
+	return []audit.Pair{audit.List("sealed", a.Sealed), audit.List("unreachable", a.Unreachable)}
+}
+
+func readMembers(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	members, err := r.Cluster.Members(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	return &kms.MembersAnswer{Members: members}, 0, nil
+}
+
+func allowMember(ctx context.Context, r *gate.Request, q *kms.AllowMemberRequest) (any, uint64, error) {
+	r.Resource(q.Name, gate.TypeMember)
+	if q.Key != "" {
+		index, err := r.Cluster.AllowKey(ctx, q.Name, q.Key)
+		return &kms.Empty{}, index, err
+	}
+	index, err := r.Cluster.AllowMember(ctx, q.Name)
+	return &kms.Empty{}, index, err
+}
+
+func removeMember(ctx context.Context, r *gate.Request, q *kms.RemoveMemberRequest) (any, uint64, error) {
+	r.Resource(q.Name, gate.TypeMember)
+	index, err := r.Cluster.RemoveMember(ctx, q.Name)
+	return &kms.Empty{}, index, err
+}
+
+func promoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (any, uint64, error) {
+	return setVote(ctx, r, q.Name, true)
+}
+
+func demoteMember(ctx context.Context, r *gate.Request, q *kms.MemberRequest) (any, uint64, error) {
+	return setVote(ctx, r, q.Name, false)
+}
+
+func setVote(ctx context.Context, r *gate.Request, name string, vote bool) (any, uint64, error) {
+	r.Resource(name, gate.TypeMember)
+	if err := r.View.Allow(level.Votes); err != nil {
+		return nil, 0, err
+	}
+	index, err := r.Cluster.SetVote(ctx, name, vote)
+	return &kms.Empty{}, index, err
+}
+
+func transferLeadership(ctx context.Context, r *gate.Request, q *kms.TransferLeadershipRequest) (any, uint64, error) {
+	if err := r.View.Allow(level.Votes); err != nil {
+		return nil, 0, err
+	}
+	leader, err := r.Cluster.TransferLeadership(ctx, q.Name)
+	return &kms.TransferLeadershipAnswer{LeaderName: leader}, 0, err
+}
+
+func leaderElements(_ *gate.Request, a *kms.TransferLeadershipAnswer) []audit.Pair {
+	return audit.Texts("leaderName", a.LeaderName)
+}
+
+func getLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	return r.Cluster.Level(ctx), 0, nil
+}
+
+func takeLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	index, err := r.Cluster.TakeLevel(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	return r.Cluster.Level(ctx), index, nil
+}
+
+func checkHoldLevel(r *gate.Request, q *kms.HoldLevelRequest) error {
+	r.Parameters = append(r.Parameters, audit.Bool("off", q.Off))
+	return nil
+}
+
+func holdLevel(ctx context.Context, r *gate.Request, q *kms.HoldLevelRequest) (any, uint64, error) {
+	index, err := r.Cluster.HoldLevel(ctx, !q.Off)
+	if err != nil {
+		return nil, 0, err
+	}
+	return r.Cluster.Level(ctx), index, nil
+}
+
+func sealNodes(ctx context.Context, r *gate.Request, q *kms.SealRequest) (any, uint64, error) {
+	answer, err := r.Cluster.Seal(ctx, q.Cluster)
+	if err != nil {
+		return nil, 0, err
+	}
+	return &answer, 0, nil
+}

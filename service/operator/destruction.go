@@ -1,0 +1,218 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/audit/index"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// A deleted key leaves the state at once, but its sealed material stays in older copies of the state. A node only says how old its oldest
+// copies are: every key that was deleted since may be in them. So nobody has to search the copies for a key.
+
+const (
+	questionCopies = 5
+
+	maxDeleted = 100              // keys that an answer lists
+	clockError = 10 * time.Second // by which a node's clock may be off log time
+)
+
+// takeDeletedKey takes the identifier of a key that may be gone, of any account and region.
+func takeDeletedKey(r *gate.Request, member, key string) (err error) {
+	if r.Key, err = kms.ParseKeyRef(key); err == nil && r.Key.Alias != "" {
+		err = kms.Errorf(kms.CodeValidation, "The aliases of a key go with it: name a deleted key by its id or ARN.")
+	}
+	r.Note(member, key)
+	return err
+}
+
+// copiesQuestion asks a member how old its copies are.
+type copiesQuestion struct{}
+
+func answerCopies(_ context.Context, s *gate.Gate, _ *catalog.View, _ *copiesQuestion) (any, error) {
+	return s.Cluster.Copies(), nil
+}
+
+func (l *lookups) destructionStatus(r *gate.Request, _ *ceremony.DestructionStatusRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	keys, others, err := r.View.DeletedKeys(r.Key, maxDeleted)
+	if err != nil {
+		return nil, err
+	}
+	if r.Key.ID != "" && len(keys) == 0 {
+		found, err := l.deletedBefore(r)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, found)
+	}
+	copies, nodes, err := askCopies(r)
+	if err != nil {
+		return nil, err
+	}
+	answer := &ceremony.DestructionStatusAnswer{Keys: make([]ceremony.DeletedKey, len(keys)), Others: others, Nodes: nodes}
+	brought := r.View.BroughtAt()
+	for i, k := range keys {
+		d := &answer.Keys[i]
+		*d = ceremony.DeletedKey{ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), DeletedAt: kms.Time(k.At), InUse: k.InUse, Left: []ceremony.LeftCopy{}}
+		var until int64
+		d.Keyring, until = r.View.Keyring(k.Term)
+		d.KeyringUntil = timeOf(until)
+		for _, c := range copies {
+			d.Left = append(d.Left, left(&c, k.At, brought)...)
+		}
+	}
+	return answer, nil
+}
+
+// left says which copies of a node are from before a key was deleted. Those of Raft may also have what a backup brought into the log since.
+func left(c *ceremony.Copies, deleted, brought int64) (all []ceremony.LeftCopy) {
+	from := func(oldest, to int64) bool { return oldest > 0 && oldest <= to }
+	if from(c.Log, max(deleted, brought)) {
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyLog})
+	}
+	if from(c.Snapshots, max(deleted, brought)) {
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopySnapshots})
+	}
+	made := deleted + clockError.Milliseconds()
+	switch {
+	case from(c.Kept, made):
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups})
+	case from(c.Backups, made):
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyBackups, Until: timeOf(deleted + c.Keep)})
+	}
+	// A previous state may be of another history, in which the key outlived this deletion.
+	if n := len(c.Previous); n > 0 {
+		all = append(all, ceremony.LeftCopy{Node: c.Node, Copy: ceremony.CopyPreviousState,
+			Until: &c.Previous[n-1].Until})
+	}
+	return all
+}
+
+func timeOf(ms int64) *time.Time {
+	if ms == 0 {
+		return nil
+	}
+	t := kms.Time(ms)
+	return &t
+}
+
+// askCopies asks every node how old its copies are. If that is not known of a node, it is in the list of nodes, with the reason, and not among
+// the copies.
+func askCopies(r *gate.Request) (copies []ceremony.Copies, nodes []ceremony.NodeCopies, err error) {
+	members, err := r.Cluster.Members(r.Ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	own := make(chan ceremony.Copies, 1)
+	go func() { own <- r.Cluster.Copies() }() // a disk may hang
+	take := func(c ceremony.Copies) bool { copies = append(copies, c); return true }
+	if _, err := gate.AskMembers(r, questionCopies, &copiesQuestion{}, take); err != nil {
+		return nil, nil, err
+	}
+	select {
+	case c := <-own:
+		take(c)
+	case <-r.Ctx.Done():
+	}
+	earlier := r.View.Earlier()
+	for _, m := range members {
+		n := ceremony.NodeCopies{Node: m.Name}
+		i := slices.IndexFunc(copies, func(c ceremony.Copies) bool { return c.Node == m.Name })
+		switch {
+		case i >= 0 && !copies[i].Trouble:
+			c := copies[i]
+			n.Log, n.Snapshots, n.Backups = timeOf(c.Log), timeOf(c.Snapshots), timeOf(oldest(c.Backups, c.Kept))
+			n.PreviousStates = c.Previous
+		case i >= 0:
+			n.Reason = "its log says why"
+		case m.Sealed:
+			n.Reason = "it is sealed"
+		case slices.Contains(earlier, m.Name):
+			n.Reason = "its release cannot tell"
+		default:
+			n.Reason = "it does not answer"
+		}
+		nodes = append(nodes, n)
+	}
+	slices.SortFunc(nodes, func(a, b ceremony.NodeCopies) int { return cmp.Compare(a.Node, b.Node) })
+	copies = slices.DeleteFunc(copies, func(c ceremony.Copies) bool {
+		return c.Trouble || !slices.ContainsFunc(members, func(m kms.Member) bool { return m.Name == c.Node })
+	})
+	slices.SortFunc(copies, func(a, b ceremony.Copies) int { return cmp.Compare(a.Node, b.Node) })
+	return copies, nodes, nil
+}
+
+// oldest returns the earlier of two times, of which 0 is none.
+func oldest(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
+// deletedBefore finds a key that was deleted so long ago that no tombstone is left: the audit trail has the time.
+func (l *lookups) deletedBefore(r *gate.Request) (catalog.DeletedKey, error) {
+	s := r.Scope
+	if r.Key.Scope.Region != "" {
+		s = r.Key.Scope
+	}
+	k := catalog.DeletedKey{Scope: s, ID: r.Key.ID}
+	raw, err := kms.KeyIDBytes(k.ID)
+	if err != nil {
+		return k, err
+	}
+	regions := []string{s.Region}
+	if kms.IsMultiRegionID(k.ID) { // its material went with the last of them
+		regions = r.Regions
+	}
+	silent := 0
+	for _, region := range regions {
+		at := kms.Scope{Account: s.Account, Region: region}
+		arn := kms.ARN(r.Partition, at, "key/"+k.ID)
+		if live, err := r.View.Key(at, raw); err == nil && live.ID == k.ID {
+			if region == s.Region {
+				return k, kms.Errorf(kms.CodeConflict, "Key %s is not deleted: its state is %s.", arn, live.State)
+			}
+			k.InUse = true
+		}
+		found, missed, err := l.find(r, &eventsQuestion{Account: r.Scope.Account, Query: index.Query{Event: kms.EventDeleteKey, Key: arn, All: true, Limit: 1}})
+		if err != nil {
+			return k, err
+		}
+		silent += missed
+		if hits, _ := mergeEvents(found, 1, eventBytes); len(hits) > 0 {
+			k.At = max(k.At, hits[0].Time+clockError.Milliseconds())
+			k.Term = max(k.Term, keyringTerm(hits[0].Line))
+		}
+	}
+	switch {
+	case k.At > 0:
+		return k, nil
+	case silent > 0:
+		return k, kms.Errorf(kms.CodeUnavailable, "No deletion of this key is known, but the audit trails of %d nodes could not be searched: try again when all nodes are up.", silent)
+	}
+	return k, kms.Errorf(kms.CodeNotFound, "No deletion of key %s is on the audit trail, as far back as its files go. One of another account or region is named by its ARN.", kms.ARN(r.Partition, s, "key/"+k.ID))
+}
+
+// keyringTerm reads the term from the record of a deletion. Release 1 does not name it: there it is always the first one.
+func keyringTerm(line []byte) uint32 {
+	var record struct {
+		Details map[string]any `json:"serviceEventDetails"`
+	}
+	if json.Unmarshal(line, &record) == nil {
+		if term, ok := record.Details[kms.DetailKeyringTerm].(float64); ok {
+			return uint32(term)
+		}
+	}
+	return 1
+}

@@ -1,0 +1,92 @@
+package operator
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+func settingUses(all map[*kms.Operation]*gate.Use) {
+	all[kms.OpGetSetting] = gate.Reading(nil, getSetting)
+	all[kms.OpPutSetting] = gate.Changing(nil, putSetting, replaySetting, gate.Tells(settingElements))
+}
+
+func settingElements(_ *gate.Request, a *kms.SettingAnswer) []audit.Pair {
+	return audit.Texts("name", a.Name, "value", a.Value)
+}
+
+func takeSetting(r *gate.Request, member, name string) error {
+	if _, known := kms.Settings[name]; !known {
+		return kms.Errorf(kms.CodeNotFound, "There is no setting %s; there is %s.", kms.Printable(name), strings.Join(slices.Sorted(maps.Keys(kms.Settings)), ", "))
+	}
+	r.Note(member, name)
+	return nil
+}
+
+func takeSettingValue(r *gate.Request, member, value string) error {
+	r.Note(member, kms.Printable(value))
+	s, known := kms.Settings[r.Call.Request.(*kms.PutSettingRequest).Name]
+	if !known {
+		return nil // the name is refused
+	}
+	_, err := s.Form(value)
+	return err
+}
+
+func getSetting(r *gate.Request, q *kms.SettingRequest) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	s, err := r.View.Setting(q.Name)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return &kms.SettingAnswer{Name: q.Name, Value: kms.Settings[q.Name].Default}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &kms.SettingAnswer{Name: s.Name, Value: s.Value}, nil
+}
+
+// putSetting writes a setting, also in the place of one that cannot be read.
+func putSetting(r *gate.Request, q *kms.PutSettingRequest) (*gate.Change, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	value, err := kms.Settings[q.Name].Form(q.Value)
+	if err != nil {
+		return nil, err
+	}
+	ref := r.View.IDs().Setting(q.Name)
+	c := &gate.Change{Event: "setting.changed"}
+	switch old, err := r.View.Setting(q.Name); {
+	case err == nil:
+		c.Guards = []fsm.Guard{{Kind: ref.Kind, ID: ref.ID, Revision: old.Revision}}
+	case errors.Is(err, catalog.ErrNotFound):
+		c.Guards = []fsm.Guard{catalog.Absent(ref)}
+	}
+	s := &kms.Setting{Schema: 1, Name: q.Name, Value: value}
+	if s.Name == kms.SettingRevocationBound {
+		s.Changed = r.LogNow()
+		s.Longest = kms.ShortDuration(r.View.LongestRevocationBound(s.Changed))
+	}
+	c.Answer = &kms.SettingAnswer{Name: s.Name, Value: s.Value}
+	return c, c.Put(r, ref, s)
+}
+
+func replaySetting(r *gate.Request, rs *gate.Records) (any, error) {
+	if err := r.AllowAll(); err != nil {
+		return nil, err
+	}
+	s, err := gate.Record[kms.Setting](rs, fsm.KindSetting)
+	if err != nil {
+		return nil, err
+	}
+	return &kms.SettingAnswer{Name: s.Name, Value: s.Value}, nil
+}

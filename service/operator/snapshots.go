@@ -1,0 +1,47 @@
+package operator
+
+import (
+	"context"
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+func saveSnapshot(_ context.Context, r *gate.Request, q *ceremony.SaveSnapshotRequest) (any, uint64, error) {
+	if q.PreviousState == "" {
+		return r.Cluster.SaveSnapshot(), 0, nil
+	}
+	answer, err := r.Cluster.OpenPrevious(q.PreviousState)
+	if err != nil {
+		return nil, 0, err
+	}
+	return answer, 0, nil
+}
+
+func stageSnapshot(ctx context.Context, r *gate.Request, q *ceremony.StageSnapshotRequest) (any, uint64, error) {
+	index, err := r.Cluster.StageSnapshot(ctx, q)
+	return &kms.Empty{}, index, err
+}
+
+func restoreSnapshot(ctx context.Context, r *gate.Request, q *ceremony.RestoreSnapshotRequest) (any, uint64, error) {
+	answer, index, err := r.Cluster.RestoreSnapshot(ctx, q)
+	if err != nil {
+		return nil, 0, err
+	}
+	return answer, index, nil
+}
+
+func restoreElements(_ *gate.Request, a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
+	return RestoreElements(a)
+}
+
+// RestoreElements is what the audit trail says of a restore: how old the state is, and how many rights came back that had been taken away.
+func RestoreElements(a *ceremony.RestoreSnapshotAnswer) []audit.Pair {
+	all := []audit.Pair{audit.Bool("restored", a.Restored), audit.Int("index", int64(a.Index)),
+		audit.Int("keys", int64(a.Keys)),
+		audit.Int("unreadable", int64(a.Unreadable)), audit.Int("revived", int64(len(a.Revived)+a.Others)), {Key: "at", Value: audit.Stamp(a.At)}}
+	all = append(all, audit.Int("lost", int64(len(a.Lost)+a.OthersLost)))
+	return append(all, audit.Texts("previousState", a.PreviousState)...)
+}

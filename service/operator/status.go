@@ -1,0 +1,38 @@
+package operator
+
+import (
+	"context"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+const questionStatus = 6
+
+// statusQuestion asks a member how it is.
+type statusQuestion struct{}
+
+func answerStatus(_ context.Context, s *gate.Gate, _ *catalog.View, _ *statusQuestion) (any, error) {
+	return s.Watch.Report()
+}
+
+func clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64, error) {
+	members, err := r.Cluster.Members(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	own, err := r.Watch.Report()
+	if err != nil {
+		return nil, 0, err
+	}
+	reports := [][]byte{own}
+	_, err = gate.AskMembers(r, questionStatus, statusQuestion{}, func(report []byte) bool {
+		reports = append(reports, report)
+		return true
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return r.Watch.Judge(members, reports), 0, nil
+}

@@ -1,0 +1,64 @@
+package operator
+
+import (
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/seal/recipient"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// RekeyTerms returns what holders agree to with a rekey. It refuses a rekey that cannot begin, so that nobody collects
+// shares in vain.
+func RekeyTerms(r *gate.Request, q *ceremony.RekeyRequest) (ceremony.Terms, error) {
+	if err := checkRekey(r, q); err != nil {
+		return ceremony.Terms{}, err
+	}
+	if err := mayRekey(r); err != nil {
+		return ceremony.Terms{}, err
+	}
+	present, _, err := r.View.SealConfig()
+	if err == nil {
+		err = seal.Params{Shares: q.Shares, Threshold: q.Threshold, AllowSingle: present.Threshold == 1}.Check()
+	}
+	if err != nil {
+		return ceremony.Terms{}, err
+	}
+	all, err := recipient.Parse(q.Recipients)
+	names := make([]string, len(all))
+	for i, to := range all {
+		names[i] = to.Name
+	}
+	return ceremony.RekeyTerms(q.Threshold, q.Shares, q.SharesOnly, names), err
+}
+
+// PendingRekey returns the rekey that is under way, and the seal configuration of its shares.
+func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) {
+	pending, next, err := readRekey(v)
+	if err != nil {
+		return nil, next, err
+	}
+	return described(pending, next), next, nil
+}
+
+// rekeyCollections lists the collections of shares that begin or finish a rekey.
+func rekeyCollections(r *gate.Request) []ceremony.Collection {
+	if r.Collector == nil {
+		return nil
+	}
+	return r.Collector.Collections(r.Ctx, ceremony.KindRekey, ceremony.KindRekeyFinish)
+}
+
+// cancelCollections wipes the shares that were collected for a rekey, and reports whether there were any.
+func cancelCollections(r *gate.Request) (bool, error) {
+	return gate.Once(r, func() (bool, error) {
+		all := rekeyCollections(r)
+		for _, c := range all {
+			if _, err := r.Collector.Cancel(r.Ctx, c.ID); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
+				return false, err
+			}
+		}
+		return len(all) > 0, nil
+	})
+}

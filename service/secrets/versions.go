@@ -1,0 +1,122 @@
+package secrets
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/paging"
+	"github.com/lockstep-kms/lockstep/service/validate"
+)
+
+// MaxVersions is how many versions a secret keeps: one transaction can destroy them all.
+var MaxVersions = validate.Named("SecretVersions").Most
+
+func checkVersions(r *gate.Request, q *kms.SecretVersionsRequest) error {
+	if len(q.Versions) == 0 && r.Op == kms.OpDestroySecretVersions {
+		return kms.Errorf(kms.CodeValidation, "Name the versions to destroy.")
+	}
+	gate.NoteList(r, "versions", paging.Each(q.Versions, strconv.Itoa))
+	return nil
+}
+
+// step changes one version of a secret.
+type step func(*gate.Request, *gate.Change, *kms.Secret, *kms.SecretVersion) error
+
+// eachVersion makes the change that does a step with the versions of a request. As Vault does, it passes over those that the secret
+// does not have; but it refuses a request that names no others.
+func eachVersion(event string, do step) func(*gate.Request, *kms.SecretVersionsRequest) (*gate.Change, error) {
+	return func(r *gate.Request, q *kms.SecretVersionsRequest) (*gate.Change, error) {
+		s, err := find(r, q.Name)
+		if err != nil {
+			return nil, err
+		}
+		numbers := q.Versions
+		if len(numbers) == 0 {
+			numbers = []int{s.Current().Version}
+		}
+		c, some := begin(r, event, q.Name), false
+		for _, n := range numbers {
+			if v := s.Version(n); v != nil {
+				if err := do(r, c, s, v); err != nil {
+					return nil, err
+				}
+				some = true
+			}
+		}
+		if !some {
+			return nil, errNoVersion(s, numbers[0])
+		}
+		return finish(r, c, s)
+	}
+}
+
+func errNoVersion(s *kms.Secret, n int) error {
+	return kms.Errorf(kms.CodeNotFound, "The secret %s has no version %d.", s.Name, n)
+}
+
+func hide(r *gate.Request, _ *gate.Change, _ *kms.Secret, v *kms.SecretVersion) error {
+	v.Deleted = cmp.Or(v.Deleted, r.LogNow())
+	return nil
+}
+
+func show(_ *gate.Request, _ *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
+	if v.Destroyed {
+		return kms.Errorf(kms.CodeInvalidState, "Version %d of %s is destroyed and cannot be undeleted.", v.Version, s.Name)
+	}
+	v.Deleted = 0
+	return nil
+}
+
+// destroyValue deletes the record of a version. The tombstone holds nothing of the value.
+func destroyValue(r *gate.Request, c *gate.Change, s *kms.Secret, v *kms.SecretVersion) error {
+	if v.Destroyed {
+		return nil
+	}
+	v.Destroyed = true
+	return c.Delete(r, r.View.IDs().SecretValue(s.Scope, s.Name, v.Version), &kms.SecretValue{Schema: 1, Version: v.Version})
+}
+
+func destroy(r *gate.Request, q *kms.SecretRequest) (*gate.Change, error) {
+	s, err := find(r, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	c := begin(r, "secret.destroyed", q.Name)
+	if err := c.Delete(r, r.View.IDs().Secret(s.Scope, s.Name), &kms.Secret{Schema: 1, Scope: s.Scope, Name: s.Name}); err != nil {
+		return nil, err
+	}
+	for i := range s.Versions {
+		if err := destroyValue(r, c, s, &s.Versions[i]); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// makeRoom prepares a secret for its next version. It destroys what the secret's own MaxVersions asks for, and returns which versions
+// those were. Every other limit refuses the write.
+func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next int) (destroyed []int, err error) {
+	for i := range s.Versions {
+		if v := &s.Versions[i]; s.MaxVersions > 0 && v.Version <= next-s.MaxVersions && !v.Destroyed {
+			if err := destroyValue(r, c, s, v); err != nil {
+				return nil, err
+			}
+			destroyed = append(destroyed, v.Version)
+		}
+	}
+	if len(s.Versions) >= MaxVersions {
+		gone := slices.IndexFunc(s.Versions, func(v kms.SecretVersion) bool { return v.Destroyed })
+		if gone < 0 {
+			return nil, kms.Errorf(kms.CodeLimitExceeded, "The secret %s has %d versions, which is the limit. "+
+				"Use another name, or destroy versions that no data and no backup needs any more.", s.Name, MaxVersions)
+		}
+		s.Versions = slices.Delete(s.Versions, gone, gone+1)
+	}
+	if len(destroyed) > 0 {
+		return destroyed, nil
+	}
+	return nil, c.Room(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys, "The account", "versions of secrets")
+}

@@ -1,0 +1,140 @@
+package service_test
+
+import (
+	"crypto/x509"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// A client certificate gets credentials of the role that it is, with which clients of AWS sign; they are called by its serial
+// number and end with it at the latest.
+func TestCertificateGetsCredentials(t *testing.T) {
+	c := newClock()
+	w := newWorld(t, servicetest.Options{Now: c.now})
+	ca := newIssuingCA(t, c.now())
+	key := w.CreateKey(w.alice)
+	shop := w.roleFor(t, "shop", anchorTrust("a", ""), permit("kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/x509Subject/CN":"orders-1"}}`))
+	other := w.roleFor(t, "other", anchorTrust("a", ""), "")
+	w.must(t, w.alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.pem(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := byCertificate(aliceID, ca.client(t, "orders-1", func(x *x509.Certificate) { x.NotAfter = c.now().Add(2 * time.Hour) }))
+
+	const session = "arn:aws:sts::" + aliceID + ":assumed-role/shop/abc123"
+	for what, q := range map[string]kms.AssumeRoleRequest{
+		"without a name": {RoleARN: shop}, "with a name, which is not another's": {RoleARN: shop, RoleSessionName: "ann"},
+		"for longer than a chained role": {RoleARN: shop, DurationSeconds: ptr(7000)},
+	} {
+		a, err := proven(w.Node, client, kms.OpAssumeRole, &q)
+		want(t, what, err, "")
+		s := a.(*kms.SessionAnswer)
+		if s.AssumedRoleARN != session || !strings.HasSuffix(s.AssumedRoleID, ":abc123") {
+			t.Errorf("%s: %+v", what, s)
+		}
+		_, err = proven(w.Node, bySession(t, c.now(), s), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+		want(t, what+", signed", err, "")
+	}
+	a, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: ptr(43200)})
+	want(t, "for longer than the certificate", err, "")
+	if end := a.(*kms.SessionAnswer).Expiration; !end.Equal(c.now().Add(2 * time.Hour).UTC().Truncate(time.Second)) {
+		t.Errorf("ends %s, the certificate in 2 h of %s", end, c.now())
+	}
+	for what, row := range map[string]struct {
+		q    kms.AssumeRoleRequest
+		code kms.Code
+	}{
+		"another role":                {kms.AssumeRoleRequest{RoleARN: other, RoleSessionName: "ann"}, kms.CodeAccessDenied},
+		"another role without a name": {kms.AssumeRoleRequest{RoleARN: other}, kms.CodeValidation},
+		"tags":                        {kms.AssumeRoleRequest{RoleARN: shop, Tags: map[string]string{"x509Subject/CN": "ann"}}, kms.CodeAccessDenied},
+		"longer than the role's":      {kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: ptr(43201)}, kms.CodeValidation},
+	} {
+		_, err := proven(w.Node, client, kms.OpAssumeRole, &row.q)
+		want(t, what, err, row.code)
+	}
+	_, err = proven(w.Node, client, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{})
+	want(t, "a session of one's own", err, kms.CodeAccessDenied)
+	if !strings.Contains(err.Error(), shop) {
+		t.Errorf("the refusal names no way: %v", err)
+	}
+	// The session is one of the role: its own credentials get no others of it.
+	_, err = proven(w.Node, bySession(t, c.now(), a.(*kms.SessionAnswer)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "again"})
+	want(t, "again, by the session", err, kms.CodeAccessDenied)
+	w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop"})
+	want(t, "revoked", whoAmI(w.Node, a.(*kms.SessionAnswer)), kms.CodeUnauthenticated)
+}
+
+// A Deny keeps a certificate from credentials that last, whoever wrote it and whatever name is asked for.
+func TestDeniedCertificateGetsNoCredentials(t *testing.T) {
+	c := newClock()
+	w := newWorld(t, servicetest.Options{Now: c.now})
+	ca := newIssuingCA(t, c.now())
+	shop := w.roleFor(t, "shop", anchorTrust("a", ""), "")
+	w.must(t, w.alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.pem(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := byCertificate(aliceID, ca.client(t, "orders-1", nil))
+	named := func(name string) string { return `{"StringEquals":{"sts:RoleSessionName":"` + name + `"}}` }
+	slow := `{"StringLike":{"sts:RoleSessionName":["` + strings.Repeat(`x","`, 50) + `x"]}}`
+	for _, row := range []struct {
+		what     string
+		document kms.PolicyDocument
+		code     kms.Code
+	}{
+		{"nothing said", permit("kms:Encrypt", "*"), ""},
+		{"denied", rules(rule("Allow", "*", "*"), rule("Deny", "sts:*", "*")), kms.CodeAccessDenied},
+		{"its name denied", rules(rule("Deny", "sts:AssumeRole", "*", named("abc123"))), kms.CodeAccessDenied},
+		{"another name denied", rules(rule("Deny", "sts:AssumeRole", "*", named("ann"))), ""},
+		{"denied where it does not apply", rules(rule("Deny", "sts:AssumeRole", "*", slow)), ""},
+	} {
+		w.put(t, "role/", "shop", row.document)
+		for _, name := range []string{"", "ann"} {
+			_, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
+			want(t, row.what+", as "+name, err, row.code)
+		}
+	}
+}
+
+// A trust policy that denies every source but the trust anchor keeps nothing from its certificates.
+func TestGuardedCertificateGetsCredentials(t *testing.T) {
+	c := newClock()
+	w := newWorld(t, servicetest.Options{Now: c.now})
+	ca := newIssuingCA(t, c.now())
+	guarded := strings.TrimSuffix(string(anchorTrust("a", "")), "]}") + `,{"Effect":"Deny","Action":"sts:AssumeRole","Principal":"*","Condition":{"ArnNotEquals":{"aws:SourceArn":"arn:aws:rolesanywhere::` + aliceID + `:trust-anchor/a"}}}]}`
+	shop := w.roleFor(t, "shop", kms.PolicyDocument(guarded), "")
+	w.must(t, w.alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.pem(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	_, err := proven(w.Node, byCertificate(aliceID, ca.client(t, "orders-1", nil)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop})
+	want(t, "credentials", err, "")
+}
+
+// A role that may assume itself gives its certificates what it gives to anyone: the name that is asked for, for an hour at most.
+func TestCertificateChainsItsRole(t *testing.T) {
+	c := newClock()
+	w := newWorld(t, servicetest.Options{Now: c.now})
+	ca := newIssuingCA(t, c.now())
+	trust := strings.TrimSuffix(string(anchorTrust("a", "")), "]}") + `,{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"` + iamARN(aliceID, "root") + `"}}]}`
+	shop := w.roleFor(t, "shop", kms.PolicyDocument(trust), permit("sts:AssumeRole", "*"))
+	w.must(t, w.alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.pem(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := byCertificate(aliceID, ca.client(t, "orders-1", nil))
+	for name, called := range map[string]string{"ann": "ann", "": "abc123"} {
+		a, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
+		want(t, "as "+name, err, "")
+		if arn := a.(*kms.SessionAnswer).AssumedRoleARN; !strings.HasSuffix(arn, "/shop/"+called) {
+			t.Errorf("as %q: %s", name, arn)
+		}
+	}
+	_, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "ann", DurationSeconds: ptr(7200)})
+	want(t, "two hours", err, kms.CodeValidation)
+}
+
+// A session that asks for more than an hour of another role is told of role chaining, not of the role's own limit.
+func TestChainingIsNamed(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	first := w.roleFor(t, "first", trusting(iamARN(aliceID, "root")), "")
+	next := w.roleFor(t, "next", trusting(first), "")
+	s := w.assume(t, w.alice, &kms.AssumeRoleRequest{RoleARN: first})
+	_, err := proven(w.Node, bearer(s.SessionToken), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: ptr(7200)})
+	want(t, "two hours", err, kms.CodeValidation)
+	if !strings.Contains(err.Error(), "1 hour session limit for roles assumed by role chaining") {
+		t.Error(err)
+	}
+}
