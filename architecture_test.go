@@ -261,7 +261,7 @@ func TestGateNamesNoOperation(t *testing.T) {
 		ast.Inspect(parsed, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok {
 				if x, ok := s.X.(*ast.Ident); ok && x.Name == "kms" && strings.HasPrefix(s.Sel.Name, "Op") && s.Sel.Name != "Operation" {
-					t.Errorf("%s names kms.%s: make it an option of gate.Use", file, s.Sel.Name)
+					t.Errorf("%s names kms.%s: make it an option of gate.Handler", file, s.Sel.Name)
 				}
 			}
 			return true

@@ -27,7 +27,7 @@ type group struct {
 
 // ask is somebody who waits until a sink has taken the batch, or has missed it.
 type ask struct {
-	by    *member
+	by    *sinkQueue
 	taken chan error // buffered 1
 }
 
@@ -306,7 +306,7 @@ func (l *Log) settle(b *batch) {
 }
 
 // answer tells who asks for m how that ended; Log.mu is held.
-func (b *batch) answer(m *member, err error) {
+func (b *batch) answer(m *sinkQueue, err error) {
 	for _, a := range b.asks {
 		if a.by == m {
 			select {

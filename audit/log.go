@@ -112,26 +112,26 @@ type Log struct {
 	alarm *time.Timer // calls expire
 
 	mu       sync.Mutex
-	members  []*member // the slice is immutable
-	found    Found     // guarded by mu: the highest record that the files had
-	begun    bool      // guarded by mu: a batch was made
-	pending  *group    // guarded by mu: gathers records, not nil
-	waiting  int       // guarded by mu: bytes in pending
-	notices  []notice  // guarded by mu: what the trail says of itself next
-	late     []notice  // guarded by mu: records that are late
-	dropped  int64     // guarded by mu: late records that could not be kept, until enough sinks have been told
-	spare    []*[]byte // guarded by mu: a slice for the next pending
-	batches  []*batch  // guarded by mu: to be reused
-	busy     bool      // guarded by mu: the committer has a batch under way
-	armed    bool      // guarded by mu: the alarm will ring
-	down     error     // guarded by mu: why, while so many writes hang that too few sinks are left
-	signer   Signer    // guarded by mu
-	closed   bool      // guarded by mu
-	finished bool      // guarded by mu: the committer has ended
-	closeErr error     // guarded by mu
-	acked    uint64    // guarded by mu: the last record that enough sinks have
-	headSeq  uint64    // guarded by mu: what the last head in enough sinks covers
-	headTime time.Time // guarded by mu
+	members  []*sinkQueue // the slice is immutable
+	found    Found        // guarded by mu: the highest record that the files had
+	begun    bool         // guarded by mu: a batch was made
+	pending  *group       // guarded by mu: gathers records, not nil
+	waiting  int          // guarded by mu: bytes in pending
+	notices  []notice     // guarded by mu: what the trail says of itself next
+	late     []notice     // guarded by mu: records that are late
+	dropped  int64        // guarded by mu: late records that could not be kept, until enough sinks have been told
+	spare    []*[]byte    // guarded by mu: a slice for the next pending
+	batches  []*batch     // guarded by mu: to be reused
+	busy     bool         // guarded by mu: the committer has a batch under way
+	armed    bool         // guarded by mu: the alarm will ring
+	down     error        // guarded by mu: why, while so many writes hang that too few sinks are left
+	signer   Signer       // guarded by mu
+	closed   bool         // guarded by mu
+	finished bool         // guarded by mu: the committer has ended
+	closeErr error        // guarded by mu
+	acked    uint64       // guarded by mu: the last record that enough sinks have
+	headSeq  uint64       // guarded by mu: what the last head in enough sinks covers
+	headTime time.Time    // guarded by mu
 }
 
 // block is a time in which too few sinks take records.

@@ -65,7 +65,7 @@ var (
 )
 
 // admit waits for a sink that is being opened, and takes it in.
-func (l *Log) admit(m *member, o *Opening) {
+func (l *Log) admit(m *sinkQueue, o *Opening) {
 	l.logger.Error("an audit sink cannot be opened in time; it is taken in when it can be", "sink", o.name)
 	for told := false; ; {
 		got := <-o.done
@@ -89,7 +89,7 @@ func (l *Log) admit(m *member, o *Opening) {
 	}
 }
 
-func (l *Log) welcome(m *member, s Sink) {
+func (l *Log) welcome(m *sinkQueue, s Sink) {
 	l.listen(m, s)
 	l.mu.Lock()
 	if l.closed {
@@ -106,7 +106,7 @@ func (l *Log) welcome(m *member, s Sink) {
 }
 
 // listen lets a sink record what it says about itself.
-func (l *Log) listen(m *member, s Sink) {
+func (l *Log) listen(m *sinkQueue, s Sink) {
 	if a, ok := s.(announcer); ok {
 		a.Announce(func(unsigned bool, name string, details ...Pair) error {
 			return l.announce(m, unsigned, name, details...)

@@ -73,7 +73,7 @@ func (l *Log) secure(seq uint64) error {
 }
 
 // arrival returns what is closed once the sink has record seq, or never will. One caller at a time.
-func (l *Log) arrival(m *member, seq uint64) <-chan struct{} {
+func (l *Log) arrival(m *sinkQueue, seq uint64) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	arrival := make(chan struct{})
@@ -83,7 +83,7 @@ func (l *Log) arrival(m *member, seq uint64) <-chan struct{} {
 }
 
 // arrive tells who waits for a record that the sink has it, or missed it; Log.mu is held.
-func (m *member) arrive() {
+func (m *sinkQueue) arrive() {
 	if m.arrival != nil && (m.awaited <= m.taken.seq || m.lacks(m.awaited)) {
 		close(m.arrival)
 		m.arrival = nil
@@ -91,7 +91,7 @@ func (m *member) arrive() {
 }
 
 // lacks reports whether the sink missed a record, or one between that and what it is told of its last gap; Log.mu is held.
-func (m *member) lacks(seq uint64) bool {
+func (m *sinkQueue) lacks(seq uint64) bool {
 	switch {
 	case seq <= m.lacked:
 		return true
@@ -102,7 +102,7 @@ func (m *member) lacks(seq uint64) bool {
 	}
 }
 
-func (l *Log) arrived(m *member, seq uint64) bool {
+func (l *Log) arrived(m *sinkQueue, seq uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return seq <= m.taken.seq && !m.lacks(seq)

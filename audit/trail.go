@@ -48,7 +48,7 @@ func (l *Log) started(seq uint64, prev chain.Hash) Record {
 func (l *Log) stopped(uint64, chain.Hash) Record { return l.own(eventStopped) }
 
 // missed is the notice of the records up to seq to that a sink has not taken; mu is held.
-func (l *Log) missed(m *member, to uint64) notice {
+func (l *Log) missed(m *sinkQueue, to uint64) notice {
 	taken, gap, why := m.taken, m.gap, m.why
 	return func(uint64, chain.Hash) Record {
 		return l.own(eventMissed, Pair{Key: "sink", Value: m.name}, Int("afterSeq", int64(taken.seq)), Pair{Key: "afterHash", Value: taken.hash.String()},
@@ -78,7 +78,7 @@ var errUnsigned = errors.New("the node is sealed: nobody signs the audit trail")
 
 // announce records what a sink says of itself, with a head behind it. It returns nil when that sink itself has taken both, since
 // what the record explains is in no other one. With unsigned the head may be missing; else, while nobody signs, nothing is recorded.
-func (l *Log) announce(m *member, unsigned bool, name string, details ...Pair) error {
+func (l *Log) announce(m *sinkQueue, unsigned bool, name string, details ...Pair) error {
 	r := l.own(name, details...)
 	l.mu.Lock()
 	if l.signer == nil && !unsigned {

@@ -329,7 +329,7 @@ func TestGoingBack(t *testing.T) {
 func TestBackupOfRelease1(t *testing.T) {
 	t.Parallel()
 	clock := &thatTime{start: time.Now()}
-	seams := func(_ int, s *server.Seams) { s.Clock = clock }
+	seams := func(_ int, s *server.TestHooks) { s.Clock = clock }
 	old, n := oldNode(t, testcluster.Options{Seams: seams})
 	k := unpackKept(t, filepath.Join("testdata", "release1", "snapshot.tar.gz"), n.Dir)
 	clock.then = k.Time

@@ -40,12 +40,12 @@ func (f *faultyStore) StoreLogs(logs []*raft.Log) error {
 func (f *faultyStore) StoreLog(l *raft.Log) error { return f.StoreLogs([]*raft.Log{l}) }
 
 // faultyDisks gives every node a faultyStore and a watchdog that the test drives.
-func faultyDisks() (seams func(int, *server.Seams), disks []*faultyStore, ticks []chan time.Time) {
+func faultyDisks() (seams func(int, *server.TestHooks), disks []*faultyStore, ticks []chan time.Time) {
 	disks, ticks = make([]*faultyStore, 3), make([]chan time.Time, 3)
 	for i := range 3 {
 		disks[i], ticks[i] = &faultyStore{}, make(chan time.Time)
 	}
-	return func(i int, s *server.Seams) {
+	return func(i int, s *server.TestHooks) {
 		s.Log.Ticks = ticks[i]
 		s.Log.Wrap = func(inner storage.Store) storage.Store { disks[i].Store = inner; return disks[i] }
 	}, disks, ticks

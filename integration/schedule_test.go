@@ -61,7 +61,7 @@ func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config))
 	for range nodes {
 		s.clocks = append(s.clocks, &shifted{begin: time.Now().Add(-time.Hour), passed: &s.passed})
 	}
-	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config, Seams: func(i int, seams *server.Seams) {
+	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config, Seams: func(i int, seams *server.TestHooks) {
 		seams.Clock = s.clocks[i]
 		timing := seams.Timing
 		seams.Timing = func(to *cluster.Timing) {

@@ -12,28 +12,28 @@ import (
 )
 
 // replicaOf is the replica as the service sees it: the same methods, with the product's one error type.
-type replicaOf struct{ *cluster.Replica }
+type gateNode struct{ *cluster.Node }
 
 // Propose implements gate.Replica.
-func (r replicaOf) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
-	out, err := r.Replica.Propose(ctx, t)
+func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
+	out, err := r.Node.Propose(ctx, t)
 	return out, kmsError(err)
 }
 
 // Confirm implements gate.Replica.
-func (r replicaOf) Confirm(ctx context.Context) error { return kmsError(r.Replica.Confirm(ctx)) }
+func (r gateNode) Confirm(ctx context.Context) error { return kmsError(r.Node.Confirm(ctx)) }
 
 // Lease implements gate.Replica.
-func (r replicaOf) Lease() error {
-	if err := r.Replica.Lease(); err != nil {
+func (r gateNode) Lease() error {
+	if err := r.Node.Lease(); err != nil {
 		return kmsError(err)
 	}
 	return nil
 }
 
 // AwaitAll implements gate.Replica.
-func (r replicaOf) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
-	awaiting, err := r.Replica.AwaitAll(ctx, index)
+func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
+	awaiting, err := r.Node.AwaitAll(ctx, index)
 	return awaiting, kmsError(err)
 }
 

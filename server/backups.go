@@ -77,6 +77,6 @@ func (s *Server) openBackups(cfg Config) error {
 
 // mayBackUp reports whether this node's state is the cluster's, as far as it can know, and whether it leads.
 func (n *node) mayBackUp() (may, leads bool) {
-	st := n.replica.Status()
+	st := n.cluster.Status()
 	return !n.catalog.Sealed() && st.Lease > 0 && st.Quarantined == "" && !st.Split && st.ClockOK, st.Leader
 }

@@ -31,9 +31,9 @@ func (s *Server) openCollector() {
 		AllowUnlocked: n.cfg.AllowUnlockedMemory,
 		Open:          func() bool { return !n.catalog.Sealed() || n.keyless() },
 		Others:        n.otherCollectors,
-		Leader:        func() string { return n.replica.Status().LeaderName },
+		Leader:        func() string { return n.cluster.Status().LeaderName },
 		Call: func(ctx context.Context, node string, payload []byte) ([]byte, error) {
-			return n.transport.CallPeer(ctx, node, methodCollect, payload, n.replica.Trusted)
+			return n.transport.CallPeer(ctx, node, methodCollect, payload, n.cluster.Trusted)
 		},
 		Ended: func(c ceremony.Collection, why string) {
 			n.tell(eventCollectionEnded, append(collectionElements(&c), audit.Pair{Key: "reason", Value: why})...)
@@ -41,7 +41,7 @@ func (s *Server) openCollector() {
 	})
 	s.closeLater("collected shares", func() error { n.collector.Wipe("the node stopped"); return nil })
 	n.transport.Handle(methodCollect, func(_ context.Context, p transport.Peer, payload []byte) ([]byte, error) {
-		if err := n.replica.Trusted(p); err != nil {
+		if err := n.cluster.Trusted(p); err != nil {
 			return nil, err
 		}
 		return n.collector.Serve(payload)

@@ -18,3 +18,6 @@ var (
 
 // Deprecated: use storage.Report.
 type FsckReport = storage.Report
+
+// Deprecated: use TestHooks.
+type Seams = TestHooks

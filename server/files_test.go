@@ -117,7 +117,7 @@ func TestCheckIsTheStart(t *testing.T) {
 			ca, cfg := nodeFiles(t)
 			test.change(ca, &cfg)
 			_, checked := Check(cfg)
-			_, started := New(cfg, Seams{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
+			_, started := New(cfg, TestHooks{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 			if checked == nil || started == nil || checked.Error() != started.Error() || !strings.Contains(checked.Error(), test.says) {
 				t.Errorf("check: %v\nstart: %v", checked, started)
 			}
@@ -135,7 +135,7 @@ func TestStartWithoutAuditFile(t *testing.T) {
 	damaged := cfg.Audit.File + ".1.gz"
 	writeFile(t, damaged, []byte{0x1f, 0x8b, 8})
 	for range 2 { // the second finds no lock of the first
-		if _, err := New(cfg, Seams{Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "audit.file: ") || !strings.Contains(err.Error(), damaged) {
+		if _, err := New(cfg, TestHooks{Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "audit.file: ") || !strings.Contains(err.Error(), damaged) {
 			t.Fatalf("the error is %v", err)
 		}
 	}

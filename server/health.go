@@ -13,13 +13,13 @@ import (
 )
 
 // Health implements sys.Node.
-func (n *node) Health() sys.Health { return n.health(n.replica.Status()) }
+func (n *node) Health() sys.Health { return n.health(n.cluster.Status()) }
 
 // health is Health by what the replica says.
 func (n *node) health(st cluster.Status) sys.Health {
 	_, revision, configErr := n.sealConfig()
 	h := sys.Health{Name: n.cfg.Name, Version: n.version, Initialized: n.initialized(revision), Sealed: n.catalog.Sealed(),
-		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied, LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.replica.LevelsSeen()), Backup: n.Backups.State(), AutoUnseal: n.unattended.State(),
+		Leader: st.Leader, LeaderName: st.LeaderName, CanWrite: st.CanWrite, AppliedIndex: st.Applied, LagSeconds: st.Lag.Seconds(), FIPS: fips140.Enabled(), Level: levelAnswer(n.cluster.LevelsSeen()), Backup: n.Backups.State(), AutoUnseal: n.unattended.State(),
 		Warning: strings.Join(slices.DeleteFunc([]string{st.Advice, n.awaitsRelease(), n.watch.text()},
 			func(s string) bool { return s == "" }), "; ")}
 	if !h.Initialized && h.Warning == "" && st.LeaderName == "" { // the cluster has not formed yet: say what it waits for
@@ -29,7 +29,7 @@ func (n *node) health(st cluster.Status) sys.Health {
 		all := append([]string{id}, n.unattended.Clusters()...)
 		h.UnsealClusters = &all
 	}
-	lease := n.replica.Lease()
+	lease := n.cluster.Lease()
 	blocked := n.audit.Blocked()
 	stopping := n.stopping.Load()
 	h.CanServeCrypto = h.Initialized && !h.Sealed && lease == nil && !blocked && !stopping

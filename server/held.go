@@ -31,13 +31,13 @@ func (n *node) awaitsRelease() string {
 			"before "+releaseCommand)
 	case held > 0:
 		why := "the clocks jumped or the cluster was off or sealed during their waiting period"
-		if n.replica.Seen(v).Recovered > 0 {
+		if n.cluster.Seen(v).Recovered > 0 {
 			why = "the cluster was recovered and they may have been cancelled"
 		}
 		says = append(says, fmt.Sprintf("deletions of keys are held (%d), since %s: %s shows them and asks",
 			held, why, releaseCommand))
 	}
-	if ahead := n.replica.Ahead(); ahead > 0 {
+	if ahead := n.cluster.Ahead(); ahead > 0 {
 		when := "once the clocks are right"
 		if !level.Taken(v, level.SeenTime) {
 			when += " and level 3 is taken"

@@ -76,7 +76,7 @@ func (n *node) initialize(ctx context.Context, who sys.Caller, r *sys.InitReques
 		return m, kms.Errorf(kms.CodeValidation, "%d recipients cannot hold %d shares: each holds one.", len(recipients), r.Shares)
 	}
 	if _, revision, _ := n.sealConfig(); revision == 0 {
-		if err := n.replica.SettleLevel(ctx); err != nil && !n.initialized(0) {
+		if err := n.cluster.SettleLevel(ctx); err != nil && !n.initialized(0) {
 			return m, kmsError(err)
 		}
 	}
@@ -126,7 +126,7 @@ func (n *node) proposeFirst(ctx context.Context, c seal.Config, b *seal.Barrier,
 		if err != nil {
 			return nil, err
 		}
-		out, err := n.replica.Propose(ctx, txn)
+		out, err := n.cluster.Propose(ctx, txn)
 		if err == nil && (out.Status == fsm.Applied || out.Status == fsm.Repeated) {
 			return first, nil
 		}
@@ -171,7 +171,7 @@ func (n *node) mayInit(who sys.Caller, r *sys.InitRequest) error {
 func (n *node) firstTransaction(c seal.Config, b *seal.Barrier, revision uint64) (*fsm.Txn, *iam.First, error) {
 	view := n.fsm.View()
 	next := max(view.Index(), revision) + 1
-	first, err := iam.FirstRecords(b, n.cfg.OperatorAccountID, n.replica.LogNow(), view.Index())
+	first, err := iam.FirstRecords(b, n.cfg.OperatorAccountID, n.cluster.LogNow(), view.Index())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -179,7 +179,7 @@ func (n *node) firstTransaction(c seal.Config, b *seal.Barrier, revision uint64)
 	if err != nil {
 		return nil, nil, err
 	}
-	txn := &fsm.Txn{Event: "cluster.initialized", Based: n.replica.LogNow(),
+	txn := &fsm.Txn{Event: "cluster.initialized", Based: n.cluster.LogNow(),
 		Guards: []fsm.Guard{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: revision}},
 		Writes: append([]fsm.Write{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: next, Body: body}}, first.Writes...)}
 	for _, kind := range []fsm.Kind{fsm.KindAccount, fsm.KindIdentity, fsm.KindCredential} {

@@ -19,7 +19,7 @@ func (n *node) issuers() (oidc.Reach, error) {
 	reach.Node = func(ctx context.Context, at netip.AddrPort) bool {
 		brief, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // without a leader this runs out, and what is known here counts
 		defer cancel()
-		members, _ := n.replica.Members(brief)
+		members, _ := n.cluster.Members(brief)
 		// Names are looked up in the time of the fetch: if that runs out, nothing is fetched either.
 		return n.cfg.serves(at) || slices.ContainsFunc(members, func(m cluster.Member) bool { return n.cfg.servedBy(ctx, m, at) })
 	}

@@ -10,17 +10,17 @@ import (
 )
 
 // Level implements gate.Cluster.
-func (n *node) Level(ctx context.Context) *kms.LevelAnswer { return levelAnswer(n.replica.Levels(ctx)) }
+func (n *node) Level(ctx context.Context) *kms.LevelAnswer { return levelAnswer(n.cluster.Levels(ctx)) }
 
 // TakeLevel implements gate.Cluster.
 func (n *node) TakeLevel(ctx context.Context) (uint64, error) {
-	index, err := n.replica.TakeLevel(ctx)
+	index, err := n.cluster.TakeLevel(ctx)
 	return index, kmsError(err)
 }
 
 // HoldLevel implements gate.Cluster.
 func (n *node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
-	index, err := n.replica.HoldLevel(ctx, hold)
+	index, err := n.cluster.HoldLevel(ctx, hold)
 	return index, kmsError(err)
 }
 

@@ -60,7 +60,7 @@ func commit() string {
 
 // state is how the node is now, as metrics have it.
 func (n *node) state() metrics.State {
-	st, seals, stats := n.replica.Status(), n.SealStatus(), n.replica.Stats()
+	st, seals, stats := n.cluster.Status(), n.SealStatus(), n.cluster.Stats()
 	health, log := n.health(st), stats.Log
 	s := metrics.State{
 		Initialized: health.Initialized, Sealed: health.Sealed, UnsealProgress: seals.Progress, UnsealThreshold: seals.Threshold,
@@ -134,8 +134,8 @@ func (n *node) addKeys(s *metrics.State) {
 	for kind, count := range view.KeyKinds() {
 		s.Keys = append(s.Keys, metrics.KeyCount{Spec: string(kind.Spec), State: string(kind.State), Keys: count})
 	}
-	s.Held, s.TimeAhead = n.heldDeletions(), n.replica.Ahead()
-	now := n.replica.Clock()
+	s.Held, s.TimeAhead = n.heldDeletions(), n.cluster.Ahead()
+	now := n.cluster.Clock()
 	s.Scheduler = make([]metrics.Due, len(kms.ScheduledEvents))
 	for i, event := range kms.ScheduledEvents {
 		s.Scheduler[i].Event = event

@@ -48,7 +48,7 @@ type node struct {
 	dir        *storage.Dir
 	fsm        *fsm.FSM
 	catalog    *catalog.Catalog
-	replica    *cluster.Replica
+	cluster    *cluster.Node
 	transport  *transport.Transport
 	unsealer   *seal.Unsealer
 	relay      *seal.Relay
@@ -63,7 +63,7 @@ type node struct {
 	disks      *disk.Disks
 	unattended *autounseal.Unsealer // nil when the node has no provider
 	sponsor    *peerunseal.Sponsor
-	gates      map[string]*door.Gate // by the name of their queue in the metrics; immutable once the API is open
+	gates      map[string]*door.Limiter // by the name of their queue in the metrics; immutable once the API is open
 	apiTLS     atomic.Pointer[tls.Config]
 
 	refusals *limit.Quota // lines about operators that were refused while the node was sealed
@@ -211,7 +211,7 @@ func (n *node) unseal(ctx context.Context, share string, cluster bool, attempt s
 func (n *node) configToUnseal(ctx context.Context) (seal.Config, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // clients wait 15
 	defer cancel()
-	for n.replica.CatchingUp() && n.replica.Confirm(ctx) != nil {
+	for n.cluster.CatchingUp() && n.cluster.Confirm(ctx) != nil {
 		if !transport.Pause(ctx, 50*time.Millisecond) {
 			return seal.Config{}, kms.Errorf(kms.CodeUnavailable, "This node is still catching up with the cluster; give the share again in a moment.")
 		}
@@ -325,10 +325,10 @@ func (n *node) open(ctx context.Context, c seal.Config, b *seal.Barrier, seals i
 	case err != nil:
 		return kms.AsError(err)
 	}
-	n.replica.Unsealed()
+	n.cluster.Unsealed()
 	n.log.InfoContext(ctx, "the node is unsealed")
 	if len(by) == 0 {
-		n.hold(autounseal.Unseal(n.replica.LogNow()))
+		n.hold(autounseal.Unseal(n.cluster.LogNow()))
 	}
 	n.tell(eventUnsealed, by...)
 	n.anchors.Wake()
@@ -357,13 +357,13 @@ func (n *node) activate(ctx context.Context, was seal.Config, b *seal.Barrier) e
 		if err != nil {
 			return err
 		}
-		txn := &fsm.Txn{Event: "seal.activated", Based: n.replica.LogNow(),
+		txn := &fsm.Txn{Event: "seal.activated", Based: n.cluster.LogNow(),
 			Guards: []fsm.Guard{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: revision}},
 			Writes: []fsm.Write{{Kind: fsm.KindSealConfig, ID: catalog.SealConfigID, Revision: n.fsm.View().NextRevision(fsm.KindSealConfig, catalog.SealConfigID), Body: body}}}
 		if _, err := rand.Read(txn.ID[:]); err != nil {
 			return err
 		}
-		out, err := n.replica.Propose(ctx, txn)
+		out, err := n.cluster.Propose(ctx, txn)
 		if err != nil {
 			return kmsError(err)
 		}
@@ -425,7 +425,7 @@ func (n *node) sealedMembers(ctx context.Context, chain []*x509.Certificate, who
 
 // Members implements gate.Cluster.
 func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
-	members, err := n.replica.Members(ctx)
+	members, err := n.cluster.Members(ctx)
 	if err != nil {
 		return nil, kmsError(err)
 	}
@@ -439,25 +439,25 @@ func (n *node) Members(ctx context.Context) ([]kms.Member, error) {
 
 // AllowMember implements gate.Cluster.
 func (n *node) AllowMember(ctx context.Context, name string) (uint64, error) {
-	index, err := n.replica.Allow(ctx, name)
+	index, err := n.cluster.Allow(ctx, name)
 	return index, kmsError(err)
 }
 
 // RemoveMember implements gate.Cluster.
 func (n *node) RemoveMember(ctx context.Context, name string) (uint64, error) {
-	index, err := n.replica.Remove(ctx, name)
+	index, err := n.cluster.Remove(ctx, name)
 	return index, kmsError(err)
 }
 
 // SetVote implements gate.Cluster.
 func (n *node) SetVote(ctx context.Context, name string, vote bool) (uint64, error) {
-	index, err := n.replica.SetVote(ctx, name, vote)
+	index, err := n.cluster.SetVote(ctx, name, vote)
 	return index, kmsError(err)
 }
 
 // TransferLeadership implements gate.Cluster.
 func (n *node) TransferLeadership(ctx context.Context, name string) (string, error) {
-	leader, err := n.replica.Lead(ctx, name)
+	leader, err := n.cluster.TransferLeadership(ctx, name)
 	return leader, kmsError(err)
 }
 
@@ -465,7 +465,7 @@ func (n *node) TransferLeadership(ctx context.Context, name string) (string, err
 func (n *node) Seal(ctx context.Context, cluster bool) (kms.SealAnswer, error) {
 	answer := kms.SealAnswer{Sealed: []string{n.cfg.Name}}
 	if cluster {
-		n.hold(autounseal.Seal(true, n.replica.LogNow())) // first: a node that starts meanwhile asks this one
+		n.hold(autounseal.Seal(true, n.cluster.LogNow())) // first: a node that starts meanwhile asks this one
 		n.relay.Drop()
 		names := n.otherMembers(ctx)
 		errs := make([]error, len(names))
@@ -505,7 +505,7 @@ func (n *node) sealLocal(ctx context.Context, by string) {
 	if n.catalog.Sealed() {
 		return
 	}
-	if n.replica.Status().CanWrite { // nothing delays an emergency
+	if n.cluster.Status().CanWrite { // nothing delays an emergency
 		n.writeUsage(context.WithoutCancel(ctx), usageGrace)
 	}
 	n.catalog.Seal()

@@ -64,7 +64,7 @@ func (n *node) handlePeers() {
 	})
 	n.transport.Handle(methodSeal, func(ctx context.Context, p transport.Peer, _ []byte) ([]byte, error) {
 		rec := n.calledBy(ctx, p, kms.OpSeal.Name)
-		if !n.replica.IsMember(p) {
+		if !n.cluster.IsMember(p) {
 			err := kms.Errorf(kms.CodeAccessDenied, "%s is no member of this cluster.", p.Name)
 			n.noted(ctx, rec, err)
 			return nil, rpcError{err}
@@ -74,7 +74,7 @@ func (n *node) handlePeers() {
 		return nil, nil
 	})
 	n.transport.Handle(methodAsk, func(ctx context.Context, p transport.Peer, question []byte) ([]byte, error) {
-		if !n.replica.IsMember(p) {
+		if !n.cluster.IsMember(p) {
 			return nil, rpcError{kms.Errorf(kms.CodeAccessDenied, "%s is no member of this cluster.", p.Name)}
 		}
 		answer, err := n.service.Answer(ctx, question)
@@ -123,7 +123,7 @@ func (n *node) deliver(ctx context.Context, member string, share secret.Bytes, a
 	payload := secret.Bytes(binary.BigEndian.AppendUint64(make([]byte, 0, ageSize+len(share)), uint64(max(age, 0))))
 	payload = append(payload, share...)
 	defer payload.Wipe()
-	_, err := n.transport.CallPeer(ctx, member, methodShare, payload, n.replica.Trusted)
+	_, err := n.transport.CallPeer(ctx, member, methodShare, payload, n.cluster.Trusted)
 	var remote *transport.RemoteError
 	if errors.As(err, &remote) {
 		return kms.Errorf(kms.Code(remote.Code), "%s refused the share: %s", member, remote.Message)
@@ -178,7 +178,7 @@ func askAll(ctx context.Context, members func(context.Context) []string, call fu
 
 // AllowKey implements gate.Cluster.
 func (n *node) AllowKey(ctx context.Context, name, key string) (uint64, error) {
-	index, err := n.replica.AllowKey(ctx, name, key)
+	index, err := n.cluster.AllowKey(ctx, name, key)
 	return index, kmsError(err)
 }
 
@@ -194,7 +194,7 @@ func (n *node) expectedOthers() []string {
 
 // otherMembers names the other members of the cluster; before it is known, the expected ones.
 func (n *node) otherMembers(ctx context.Context) []string {
-	members, err := n.replica.Members(ctx)
+	members, err := n.cluster.Members(ctx)
 	if err != nil || len(members) == 0 {
 		return n.expectedOthers()
 	}

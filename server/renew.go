@@ -74,7 +74,7 @@ func (n *node) renewPeer(ctx context.Context) (notes []note) {
 	use := &credentials{cert: held.cert, pool: next.pool, cas: next.cas}
 	others := n.otherMembers(ctx)
 	if dropped := slices.DeleteFunc(slices.Clone(held.cas), next.names); len(dropped) > 0 {
-		if need := n.transport.Unbelieved(next.pool, others); len(need) > 0 {
+		if need := n.transport.Untrusted(next.pool, others); len(need) > 0 {
 			use.believe(dropped)
 			say("the CAs that ca_file named before are trusted still", "these nodes have not shown a certificate of one that it names now: "+strings.Join(need, ", "))
 		}
@@ -100,13 +100,13 @@ func (n *node) usePeer(next *credentials) {
 		return
 	}
 	n.transport.Renew(next.cert, next.pool)
-	n.replica.Renewed(keyOf(next.cert))
+	n.cluster.Renewed(keyOf(next.cert))
 }
 
 // offer returns nil once the other nodes take a certificate of this one.
 func (n *node) offer(ctx context.Context, cert tls.Certificate, others []string) error {
 	if key := keyOf(cert); key != keyOf(n.files.peer.Load().cert) {
-		wait, err := n.replica.OfferKey(ctx, key)
+		wait, err := n.cluster.OfferKey(ctx, key)
 		if err != nil {
 			return err
 		}

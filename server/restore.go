@@ -55,8 +55,8 @@ func (n *node) StageFirst(ctx context.Context, who sys.Caller, q *ceremony.Stage
 	if err := n.mayInit(who, &sys.InitRequest{InitToken: q.InitToken}); err != nil {
 		return n.recorded(ctx, n.called(ctx, who, eventRestore), err)
 	}
-	_ = n.replica.SettleLevel(ctx) // staging is refused without the level
-	if s := n.replica.Status(); !s.Member {
+	_ = n.cluster.SettleLevel(ctx) // staging is refused without the level
+	if s := n.cluster.Status(); !s.Member {
 		return kms.Errorf(kms.CodeUnavailable, "A backup needs a cluster, and %s. Leave machines that are gone for good out of 'peers', on every node.", s.Reason)
 	}
 	_, err := n.StageSnapshot(ctx, q)

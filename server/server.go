@@ -53,7 +53,7 @@ import (
 )
 
 // Seams are what tests put in place of the outside world. The zero value is a real node.
-type Seams struct {
+type TestHooks struct {
 	Version      string // of the product, shown in health and members
 	Level        uint32 // the highest that the node admits to know
 	Logger       *slog.Logger
@@ -91,8 +91,8 @@ type closer struct {
 }
 
 // New builds a node and joins it to its cluster; the API answers once Run is called.
-func New(cfg Config, seams Seams) (_ *Server, err error) {
-	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, seams.Logger), fatal: make(chan error, 1), hurry: make(chan struct{})}
+func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
+	s := &Server{logs: logs.Open(cfg.Log, cfg.Name, hooks.Logger), fatal: make(chan error, 1), hurry: make(chan struct{})}
 	s.log = s.logs.Of("node")
 	s.closeLater("log", s.logs.Close) // last, with the lines of all others
 	defer func() {
@@ -110,10 +110,10 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	for _, text := range files.warnings(cfg, time.Now()) {
 		s.log.Warn(text)
 	}
-	if seams.Version == "" {
-		seams.Version = "dev"
+	if hooks.Version == "" {
+		hooks.Version = "dev"
 	}
-	n := &node{cfg: cfg, version: seams.Version, log: s.log, files: files, opening: make(chan struct{}, 1),
+	n := &node{cfg: cfg, version: hooks.Version, log: s.log, files: files, opening: make(chan struct{}, 1),
 		refusals: limit.NewQuota(limit.QuotaConfig{PerSecond: 10, Entries: 1})}
 	n.anchors, n.watch = anchor.New(), newWatch(n)
 	s.node = n
@@ -131,8 +131,8 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 	s.closeLater("disks", func() error { cancel(); return nil })
 	n.events = newEvents(auditLog.Append)
 	s.closeLater("events", n.events.close)
-	n.tell(eventStarted, audit.Pair{Key: "version", Value: seams.Version})
-	if err := s.openState(cfg, seams); err != nil {
+	n.tell(eventStarted, audit.Pair{Key: "version", Value: hooks.Version})
+	if err := s.openState(cfg, hooks); err != nil {
 		return nil, err
 	}
 	reach, err := n.issuers()
@@ -144,34 +144,34 @@ func New(cfg Config, seams Seams) (_ *Server, err error) {
 		return nil, err
 	}
 	now := time.Now
-	if seams.Clock != nil {
-		now = seams.Clock.Wall
+	if hooks.Clock != nil {
+		now = hooks.Clock.Wall
 	}
 	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
 	s.openCollector()
-	svc := service.New(gate.Config{Watch: watch, Catalog: n.catalog, Replica: replicaOf{n.replica}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
+	svc := service.New(gate.Config{Watch: watch, Catalog: n.catalog, Node: gateNode{n.cluster}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
 		ProviderAt: cfg.AutoUnseal, Collector: n.collector,
 		Backoff: limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}), OIDC: oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")}), LoopbackIssuers: cfg.Dev,
 		Quota:     limit.NewQuota(limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}),
-		Partition: cfg.Partition, Regions: cfg.Regions, Node: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})
+		Partition: cfg.Partition, Regions: cfg.Regions, NodeName: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})
 	n.service = svc
-	n.Keeper = &backup.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: replicaOf{n.replica}.Propose, LogNow: n.replica.LogNow, ClusterID: n.dir.ClusterID, Reach: n.replica.Reach,
+	n.Keeper = &backup.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: gateNode{n.cluster}.Propose, LogNow: n.cluster.LogNow, ClusterID: n.dir.ClusterID, Reach: n.cluster.Reach,
 		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("service")}
-	n.Keeper.Clock = n.replica.Clock
+	n.Keeper.Clock = n.cluster.Clock
 	s.keepPreviousStates()
 	s.openSponsor(cfg)
 	n.handlePeers() // whose calls are audited, and answered by the service
-	n.replica.Schedule("keys that are due", svc.RunDue)
-	n.replica.Schedule("sealing records anew", svc.Reseal)
-	n.replica.Schedule("restores that were given up", n.DropAbandoned)
+	n.cluster.Schedule("keys that are due", svc.RunDue)
+	n.cluster.Schedule("sealing records anew", svc.Reseal)
+	n.cluster.Schedule("restores that were given up", n.DropAbandoned)
 	if err := s.openBackups(cfg); err != nil {
 		return nil, err
 	}
 	s.openUsage()
 	s.closeLater("audit anchors", n.anchors.Start(anchor.Node{Name: cfg.Name, Audit: auditLog, Catalog: n.catalog, Service: svc, Log: s.log,
-		CanWrite: func() bool { return n.replica.Status().CanWrite }}))
+		CanWrite: func() bool { return n.cluster.Status().CanWrite }}))
 	s.openAutoUnseal(cfg, unsealing)
-	if err := s.openAPI(cfg, seams, svc); err != nil {
+	if err := s.openAPI(cfg, hooks, svc); err != nil {
 		return s, err
 	}
 	s.openWatch()
@@ -192,7 +192,7 @@ func (s *Server) openDir(cfg Config) error {
 
 // openState opens what holds and moves records: state machine, catalog, transport,
 // replica, gossip.
-func (s *Server) openState(cfg Config, seams Seams) error {
+func (s *Server) openState(cfg Config, hooks TestHooks) error {
 	n, dir := s.node, s.node.dir
 	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm")})
 	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
@@ -207,11 +207,11 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
 
 	peer := n.files.peer.Load()
-	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: seams.Version, Level: seams.Level,
+	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: hooks.Version, Level: hooks.Level,
 		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
 	var err error
-	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: seams.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
-		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: seams.Dial, Logger: s.logs.Of("transport")})
+	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
+		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: hooks.Dial, Logger: s.logs.Of("transport")})
 	if err != nil {
 		return fmt.Errorf("peer_listen: %w", err)
 	}
@@ -219,20 +219,20 @@ func (s *Server) openState(cfg Config, seams Seams) error {
 	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
 		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
 		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, Soak: cfg.LevelSoak}
-	if seams.Timing != nil {
-		seams.Timing(&timing)
+	if hooks.Timing != nil {
+		hooks.Timing(&timing)
 	}
-	logOptions := seams.Log
+	logOptions := hooks.Log
 	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
-	n.replica, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
-		Clock: seams.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
+	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
+		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
 	if err != nil {
 		return err
 	}
-	s.closeLater("replica", n.replica.Close)
-	n.unsealer = seal.NewUnsealer(seams.UnsealExpiry, cfg.AllowUnlockedMemory)
+	s.closeLater("replica", n.cluster.Close)
+	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
 	s.closeLater("unsealer", func() error { n.unsealer.Close(); return nil })
-	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: seams.UnsealExpiry,
+	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: hooks.UnsealExpiry,
 		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
 	s.closeLater("relay", func() error { n.relay.Close(); return nil })
 	s.background("binding of the data directory", n.bindDirectory)
@@ -258,7 +258,7 @@ func (s *Server) openTrail(cfg Config) gate.Trail {
 }
 
 // openAPI mounts the doors, the system door first: on a sealed node it answers what both know.
-func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
+func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
 	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
 	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes, Source: sourceOf(cfg.TrustedProxies),
 		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
@@ -269,11 +269,11 @@ func (s *Server) openAPI(cfg Config, seams Seams, svc *service.Service) error {
 	if cfg.Console {
 		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
 	}
-	operations := mount(router, d, cfg, seams.Version, svc, s.node.named)
-	s.node.gates = map[string]*door.Gate{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
+	operations := mount(router, d, cfg, hooks.Version, svc, s.node.named)
+	s.node.gates = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
 	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
 
-	s.api = seams.APIListener
+	s.api = hooks.APIListener
 	if s.api == nil {
 		l, err := net.Listen("tcp", cfg.APIListen)
 		if err != nil {
@@ -353,7 +353,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.node.stopping.Store(true)
 	patient, cancel := s.patience()
 	defer cancel()
-	s.node.replica.Resign(patient) // while it serves: what runs here goes on through the next leader
+	s.node.cluster.Resign(patient) // while it serves: what runs here goes on through the next leader
 	if err == nil {
 		err = s.serveOn(served)
 	}
@@ -474,7 +474,7 @@ func (n *node) bound() time.Duration {
 // node cannot know.
 func (n *node) longestBound() time.Duration {
 	if v := n.catalog.View(); v != nil {
-		return v.LongestRevocationBound(min(v.LogTime(), n.replica.Clock()))
+		return v.LongestRevocationBound(min(v.LogTime(), n.cluster.Clock()))
 	}
 	return kms.MaxRevocationBound
 }

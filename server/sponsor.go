@@ -25,18 +25,18 @@ func (s *Server) openSponsor(cfg Config) {
 		configured[p.Name] = p.Addr
 	}
 	n := s.node
-	n.sponsor = peerunseal.NewSponsor(amongPeers{n.replica, n}, n.transport, configured)
+	n.sponsor = peerunseal.NewSponsor(amongPeers{n.cluster, n}, n.transport, configured)
 	s.background("unsealing of peers", n.sponsor.Run)
 }
 
 // applicant returns the provider by which the other members unseal this node.
 func (n *node) applicant(key tpm.Key) provider.Provider {
-	return peerunseal.NewApplicant(amongPeers{n.replica, n}, n.transport, key)
+	return peerunseal.NewApplicant(amongPeers{n.cluster, n}, n.transport, key)
 }
 
 // amongPeers implements peerunseal.Node.
 type amongPeers struct {
-	*cluster.Replica
+	*cluster.Node
 	n *node
 }
 

@@ -49,7 +49,7 @@ func (n *node) proposeOwn(ctx context.Context, q *ceremony.CollectRequest) (*pro
 	if n.keyless() {
 		return nil, n.errNoSealConfig()
 	}
-	if err := (replicaOf{n.replica}).Confirm(ctx); err != nil {
+	if err := (gateNode{n.cluster}).Confirm(ctx); err != nil {
 		return nil, err
 	}
 	r, err := n.service.Background(ctx)

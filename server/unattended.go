@@ -46,9 +46,9 @@ type unattended struct{ *node }
 
 // SealConfig implements autounseal.Node. Only who hears of a leader hears that the cluster was sealed on purpose, or that this node was removed.
 func (u unattended) SealConfig() (seal.Config, uint64, bool) {
-	st := u.replica.Status()
+	st := u.cluster.Status()
 	c, revision, err := u.sealConfig()
-	return c, u.fsm.View().Epoch(), err == nil && revision > 0 && st.Member && 0 <= st.Lag && st.Lag < heardLately && st.Quarantined == "" && u.replica.Removed() == nil
+	return c, u.fsm.View().Epoch(), err == nil && revision > 0 && st.Member && 0 <= st.Lag && st.Lag < heardLately && st.Quarantined == "" && u.cluster.Removed() == nil
 }
 
 // Sealed implements autounseal.Node.
@@ -86,7 +86,7 @@ func (u unattended) Open(ctx context.Context, c seal.Config, epoch uint64, b *se
 
 // sealOnPurpose seals this node until key shares unseal it; cluster: as every other.
 func (n *node) sealOnPurpose(ctx context.Context, by string, cluster bool) {
-	change := autounseal.Seal(cluster, n.replica.LogNow())
+	change := autounseal.Seal(cluster, n.cluster.LogNow())
 	n.hold(change)
 	n.sealLocal(ctx, by)
 	n.hold(change)() // again: key shares may just have ended what was before

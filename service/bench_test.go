@@ -45,7 +45,7 @@ func observedSubject(b testing.TB, o gate.Observer) (s *service.Service, who ser
 	if err != nil {
 		b.Fatal(err)
 	}
-	s = service.New(gate.Config{Catalog: n.Catalog, Replica: idle{}, Authenticator: auth.NewAuthenticator(auth.Options{}), Audit: log, Node: "node-1", Observer: o})
+	s = service.New(gate.Config{Catalog: n.Catalog, Node: idle{}, Authenticator: auth.NewAuthenticator(auth.Options{}), Audit: log, NodeName: "node-1", Observer: o})
 	return s, c.Root, n.CreateKey(c.Root)
 }
 

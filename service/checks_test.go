@@ -253,7 +253,7 @@ func describe(text *strings.Builder, members []*member, ask func(a, b *member) s
 func TestEveryOperationIsBound(t *testing.T) {
 	s := newWorld(t, servicetest.Options{}).Service
 	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
-		if s.Uses[op] == nil {
+		if s.Handlers[op] == nil {
 			t.Errorf("%s does nothing yet: bind it in the package of its subject, such as service/keys", op.Name)
 		}
 	}
@@ -265,7 +265,7 @@ func TestFieldsOfChangesKeepTheirOrder(t *testing.T) {
 	s := newWorld(t, servicetest.Options{}).Service
 	var text strings.Builder
 	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
-		if u := s.Uses[op]; u != nil && u.Change != nil {
+		if u := s.Handlers[op]; u != nil && u.Change != nil {
 			fmt.Fprint(&text, op.Name, ":")
 			for _, field := range reflect.VisibleFields(op.RequestType()) {
 				fmt.Fprint(&text, " ", field.Name)

@@ -146,12 +146,12 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 					row.arn = nobody
 				}
 				if row.full {
-					f.door.Serving.Enter()
+					f.door.Serving.Acquire()
 				}
 				q := w.make(op, request, row.malformed)
 				a := f.ask(t, w, q, row.who)
 				if row.full {
-					f.door.Serving.Leave()
+					f.door.Serving.Release()
 				}
 				if len(a.records) != 1 {
 					t.Errorf("%s: %d %s leaves %d records: %v", what, a.status, a.body, len(a.records), a.records)

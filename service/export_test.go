@@ -5,7 +5,7 @@ import "github.com/lockstep-kms/lockstep/service/gate"
 // KeepAnswers hands every answer that is made from the view to keep, before it is audited. Tests see so what
 // becomes of an answer that does not leave.
 func (s *Service) KeepAnswers(keep func(answer any)) {
-	for _, u := range s.Uses {
+	for _, u := range s.Handlers {
 		if read := u.Read; read != nil {
 			u.Read = func(r *gate.Request) (any, error) {
 				answer, err := read(r)
@@ -20,7 +20,7 @@ func (s *Service) KeepAnswers(keep func(answer any)) {
 
 // CheckOnly has every request end with CodeDryRun that is right, whatever the state.
 func (s *Service) CheckOnly() {
-	for _, u := range s.Uses {
+	for _, u := range s.Handlers {
 		switch {
 		case u.Read != nil:
 			u.Read = func(*gate.Request) (any, error) { return nil, gate.ErrDryRun() }

@@ -42,7 +42,7 @@ func (s *Service) Held(limit int) int {
 	if view == nil {
 		return 0
 	}
-	return len(keys.Held(view, s.Replica.Seen(view.State()), s.Replica.Clock(), limit))
+	return len(keys.Held(view, s.Node.Seen(view.State()), s.Node.Clock(), limit))
 }
 
 // Reseal seals records anew that are sealed under keys which a rekey has replaced. The leader calls it again and again.

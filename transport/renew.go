@@ -120,7 +120,7 @@ func (t *Transport) Try(ctx context.Context, name string, cert tls.Certificate) 
 }
 
 // Unbelieved returns those of the nodes called names that have not shown a certificate which leads to one of cas.
-func (t *Transport) Unbelieved(cas *x509.CertPool, names []string) (all []string) {
+func (t *Transport) Untrusted(cas *x509.CertPool, names []string) (all []string) {
 	t.mu.Lock()
 	open := t.openStreams(func(*stream) bool { return true })
 	t.mu.Unlock()

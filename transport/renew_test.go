@@ -73,7 +73,7 @@ func TestTry(t *testing.T) {
 	if err := a.Try(within(t), "b", nodeCert(t, other, "a", Validity{})); err == nil || errors.Is(err, ErrUnreachable) {
 		t.Errorf("of another CA: %v", err)
 	}
-	if both := pool(n.ca, other); len(b.Unbelieved(both, []string{"a"})) != 1 {
+	if both := pool(n.ca, other); len(b.Untrusted(both, []string{"a"})) != 1 {
 		t.Error("a peer is believed that has no stream open")
 	}
 	b.Close()
@@ -101,13 +101,13 @@ func TestUnbelieved(t *testing.T) {
 	talk(a, "b")
 	talk(b, "a")
 	talk(a, "c")
-	left := func() string { return strings.Join(a.Unbelieved(next.Pool(), []string{"b", "c", "d"}), " ") }
+	left := func() string { return strings.Join(a.Untrusted(next.Pool(), []string{"b", "c", "d"}), " ") }
 	if got := left(); got != "b c d" {
 		t.Errorf("before: %q", got)
 	}
 	b.Renew(nodeCert(t, next, "b", Validity{}), pool(n.ca, next))
 	eventually(t, "b is believed", func() bool { talk(a, "b"); return left() == "c d" })
-	if got := a.Unbelieved(n.ca.Pool(), []string{"b", "c"}); len(got) != 1 || got[0] != "b" {
+	if got := a.Untrusted(n.ca.Pool(), []string{"b", "c"}); len(got) != 1 || got[0] != "b" {
 		t.Errorf("by the old one: %q", got)
 	}
 }

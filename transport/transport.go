@@ -116,7 +116,7 @@ type Transport struct {
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	tasks      sync.WaitGroup
-	handshakes *connlimit.Room // accepted connections that are not past the hello
+	handshakes *connlimit.Budget // accepted connections that are not past the hello
 
 	callsSent, callsServed, dials, accepts, refused atomic.Uint64
 
@@ -287,7 +287,7 @@ func (t *Transport) listen() {
 			}
 			continue
 		}
-		leave := t.handshakes.Enter(connlimit.Source(raw.RemoteAddr().String()), 1, func() { _ = raw.Close() })
+		leave := t.handshakes.Admit(connlimit.Source(raw.RemoteAddr().String()), 1, func() { _ = raw.Close() })
 		if !t.spawn(func() { t.serve(raw, leave) }) {
 			_ = raw.Close()
 		}

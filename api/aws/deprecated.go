@@ -2,7 +2,7 @@ package aws
 
 import "github.com/lockstep-kms/lockstep/service/validate"
 
-// Deprecated: use package check.
+// Deprecated: use package validate.
 type (
 	Findings = validate.Findings
 	Pattern  = validate.Pattern

@@ -12,7 +12,7 @@ import (
 )
 
 // membersOf reads the tags of an input shape.
-func membersOf(t reflect.Type) []validate.Member {
+func membersOf(t reflect.Type) []validate.Field {
 	return validate.MembersOf(t, func(f *reflect.StructField) string {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		return name
@@ -20,9 +20,9 @@ func membersOf(t reflect.Type) []validate.Member {
 }
 
 // wrong returns what is wrong with a shape that was decoded from body; nil when nothing is.
-func wrong(v reflect.Value, members []validate.Member, body []byte) error {
+func wrong(v reflect.Value, members []validate.Field, body []byte) error {
 	var found validate.Findings
-	found.Members("", v, members, func(m *validate.Member) bool { return names(body, m.Sent) })
+	found.Members("", v, members, func(m *validate.Field) bool { return names(body, m.Sent) })
 	if err := found.Err(); err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ type action struct {
 	operation *kms.Operation
 	input     reflect.Type // shape of the request
 	output    reflect.Type // shape of the answer
-	members   []validate.Member
+	members   []validate.Field
 	convert   func(in any) (any, error)     // to the request of the service
 	render    func(request, answer any) any // to the output shape
 }
@@ -90,8 +90,8 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	}
 	read, err := d.edge.ReadBody(w, q)
 	defer read.Release()
-	if place := d.edge.Enter(d.edge.Serving, q); place != nil {
-		defer place.Leave()
+	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
+		defer place.Release()
 	} else {
 		err = door.Busy()
 	}

@@ -311,13 +311,13 @@ func TestBusy(t *testing.T) {
 		h.ServeHTTP(w, q)
 		return w
 	}
-	if !d.Serving.Enter() {
+	if !d.Serving.Acquire() {
 		t.Fatal("the gate is closed")
 	}
 	if r := refused(t, ask()); r.Type != "ThrottlingException" || len(f.calls) != 1 || kms.CodeOf(f.calls[0].Refused) != kms.CodeThrottled || f.calls[0].Request != nil {
 		t.Errorf("%+v, calls %+v", r, f.calls) // the service records it, and looks at nothing
 	}
-	d.Serving.Leave()
+	d.Serving.Release()
 	for range 2 {
 		if r := refused(t, ask()); r.Type != "SerializationException" {
 			t.Errorf("%+v", r)

@@ -29,7 +29,7 @@ func TestReleased(t *testing.T) {
 }
 
 // taken describes the members that an operation or structure takes.
-func taken(of string, shape reflect.Type, members []validate.Member) (all []string) {
+func taken(of string, shape reflect.Type, members []validate.Field) (all []string) {
 	var names, required []string
 	for i := range members {
 		m := &members[i]

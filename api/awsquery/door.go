@@ -49,8 +49,8 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		return
 	}
 	var busy error
-	if place := d.edge.Enter(d.edge.Serving, q); place != nil {
-		defer place.Leave()
+	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
+		defer place.Release()
 	} else {
 		busy = door.Busy()
 	}

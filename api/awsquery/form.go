@@ -60,14 +60,14 @@ func malformed(format string, args ...any) error {
 }
 
 // membersOf reads the tags of a shape. A parameter is called as its field, or as the tag "aws" says.
-func membersOf(t reflect.Type) []validate.Member {
+func membersOf(t reflect.Type) []validate.Field {
 	return validate.MembersOf(t, func(f *reflect.StructField) string { return cmp.Or(f.Tag.Get("aws"), f.Name) }, nil)
 }
 
 // decode fills the shape that into points to from a form, and refuses in AWS's words what its members may not hold. Lists are
 // NAME.member.N as AWS encodes them, N from 1 on without gaps. A parameter that no member has is refused: AWS ignores it, but to
 // drop a limit that the caller believes in would be to lie.
-func decode(f form, into any, members []validate.Member) error {
+func decode(f form, into any, members []validate.Field) error {
 	d := decoder{form: f, wrong: validate.Findings{Bare: true}}
 	d.members("", "", reflect.ValueOf(into).Elem(), members)
 	if d.err != nil {
@@ -108,7 +108,7 @@ func (d *decoder) take(name string) (string, bool) {
 
 // members decodes the members of a structure and reports whether any was given. Parameters begin with prefix, and their names in
 // refusals with at.
-func (d *decoder) members(prefix, at string, v reflect.Value, members []validate.Member) (given bool) {
+func (d *decoder) members(prefix, at string, v reflect.Value, members []validate.Field) (given bool) {
 	for i := range members {
 		m := &members[i]
 		field, one := v.FieldByIndex(m.Index), false
@@ -126,7 +126,7 @@ func (d *decoder) members(prefix, at string, v reflect.Value, members []validate
 }
 
 // list decodes a list and reports whether it was given. An empty one is sent as the bare name.
-func (d *decoder) list(name, at string, v reflect.Value, m *validate.Member) (given bool) {
+func (d *decoder) list(name, at string, v reflect.Value, m *validate.Field) (given bool) {
 	if value, ok := d.take(name); ok {
 		given = true
 		if value != "" && d.err == nil {

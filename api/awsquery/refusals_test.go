@@ -13,7 +13,7 @@ import (
 )
 
 // fill gives every parameter of a shape the same text or number, and every list as many members.
-func fill(f form, prefix string, t reflect.Type, members []validate.Member, text string, number, many int) {
+func fill(f form, prefix string, t reflect.Type, members []validate.Field, text string, number, many int) {
 	for _, m := range members {
 		of := t.FieldByIndex(m.Index).Type
 		if of.Kind() == reflect.Pointer {

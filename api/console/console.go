@@ -141,11 +141,11 @@ func (v *visit) run(p page) error {
 		v.door.Door.Refused(kms.ConsoleDoor, kms.CodeOf(err))
 		return err
 	}
-	place := v.door.Door.Enter(v.door.Door.Serving, v.q)
+	place := v.door.Door.Acquire(v.door.Door.Serving, v.q)
 	if place == nil {
 		return door.Busy()
 	}
-	defer place.Leave()
+	defer place.Release()
 	if p.section != "" {
 		if err := v.admit(); err != nil || v.Who == nil {
 			return err

@@ -13,11 +13,11 @@ import (
 // system calls the node as the system door does. That door takes no request of a browser for a local one. Here it is known to come
 // from our own page, so it is local if that page is at a loopback address: a name that merely resolves to one may be anybody's.
 func system[A any](v *visit, f func(context.Context, sys.Caller) (*A, error)) (*A, error) {
-	place := v.door.Door.Enter(v.door.System.Gate(), v.q)
+	place := v.door.Door.Acquire(v.door.System.Gate(), v.q)
 	if place == nil {
 		return nil, door.Busy()
 	}
-	defer place.Leave()
+	defer place.Release()
 	door.Extend(v.w, door.Longest) // the last share is answered once every record is decrypted
 	defer door.Extend(v.w, 0)
 	return f(door.Context(v.w, v.q), v.caller())

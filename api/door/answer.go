@@ -149,7 +149,7 @@ func (d *Door) Write(w http.ResponseWriter, q *http.Request, status int, epoch, 
 func (d *Door) Send(w http.ResponseWriter, q *http.Request, body []byte) {
 	if len(body) > smallBody {
 		cut := func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }
-		defer d.unsent.Enter(connlimit.Source(d.Source(q)), len(body), cut)()
+		defer d.unsent.Admit(connlimit.Source(d.Source(q)), len(body), cut)()
 	}
 	_, _ = w.Write(body) // if it fails the client is gone and nobody is left to tell
 }

@@ -25,7 +25,7 @@ type buffers struct{ pool sync.Pool }
 type Body struct {
 	Bytes []byte
 	door  *Door
-	large Place // nil for a small body
+	large Slot // nil for a small body
 }
 
 // Release wipes the body and gives its room back.
@@ -37,7 +37,7 @@ func (b *Body) Release() {
 	clear(b.Bytes)
 	b.Bytes = nil
 	if b.large != nil {
-		b.large.Leave()
+		b.large.Release()
 		b.large = nil
 	}
 	if len(full) == firstBuffer {
@@ -121,7 +121,7 @@ func (b *Body) fill(q *http.Request) error {
 func (b *Body) grow(q *http.Request) error {
 	size := min(4*cap(b.Bytes), int(b.door.bodyLimit)+1)
 	if size > smallBody && b.large == nil {
-		if b.large = b.door.Enter(b.door.large, q); b.large == nil {
+		if b.large = b.door.Acquire(b.door.large, q); b.large == nil {
 			return errLargeBusy
 		}
 	}

@@ -56,7 +56,7 @@ type Config struct {
 // Door is the edge that all HTTP doors of one node share. It is safe for concurrent use.
 type Door struct {
 	// Serving lets in as many requests as all doors together serve at a time.
-	Serving *Gate
+	Serving *Limiter
 
 	index       func() (epoch, index uint64)
 	source      func(peer string, forwarded []string) string
@@ -64,8 +64,8 @@ type Door struct {
 	log         *slog.Logger
 	bodyLimit   int64
 	bodyTimeout time.Duration
-	large       *Gate           // of requests with a large body
-	unsent      *connlimit.Room // large answers that are being written
+	large       *Limiter          // of requests with a large body
+	unsent      *connlimit.Budget // large answers that are being written
 	buffers     buffers
 	json        []string // header value, shared and never changed
 	noStore     []string // header value, shared and never changed
@@ -94,11 +94,11 @@ func New(c Config) *Door {
 	if c.LargeBodies <= 0 {
 		c.LargeBodies = 32
 	}
-	d.large, d.unsent = NewGate(c.LargeBodies), connlimit.New(unsentLimit)
+	d.large, d.unsent = NewLimiter(c.LargeBodies), connlimit.New(unsentLimit)
 	if c.Concurrency <= 0 {
 		c.Concurrency = 4096
 	}
-	d.Serving = NewGate(c.Concurrency)
+	d.Serving = NewLimiter(c.Concurrency)
 	return d
 }
 

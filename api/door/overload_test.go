@@ -14,13 +14,13 @@ import (
 )
 
 func TestAFullGateHasPlacesForOthers(t *testing.T) {
-	d, g := New(Config{}), NewGate(32)
+	d, g := New(Config{}), NewLimiter(32)
 	for range 2 { // the second time with the places that were given back
-		var places []Place
+		var places []Slot
 		for source, want := range []int{34, 2, 2, 2, 2, 2, 2, 2, 0} {
 			before := len(places)
 			for range 40 {
-				if p := d.Enter(g, &http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", source)}); p != nil {
+				if p := d.Acquire(g, &http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", source)}); p != nil {
 					places = append(places, p)
 				}
 			}
@@ -29,7 +29,7 @@ func TestAFullGateHasPlacesForOthers(t *testing.T) {
 			}
 		}
 		for _, p := range places {
-			p.Leave()
+			p.Release()
 		}
 	}
 	if got := g.Refused(); got != 2*(9*40-48) {

@@ -38,18 +38,18 @@ type Door struct {
 	service Service
 	door    *door.Door
 	maxText int           // bytes of a plaintext; 0: the service's default
-	waiting *door.Gate    // for requests with wait=all, a quarter as many as are served besides: each may take as long as the longest lease
+	waiting *door.Limiter // for requests with wait=all, a quarter as many as are served besides: each may take as long as the longest lease
 	openapi func() []byte // made when it is asked for
 }
 
 // New returns the door.
 func New(c Config) *Door {
 	return &Door{service: c.Service, door: c.Door, maxText: c.MaxPlaintext, openapi: sync.OnceValue(func() []byte { return openAPI(c.Version) }),
-		waiting: door.NewGate(max(1, c.Door.Serving.Limit()/4))}
+		waiting: door.NewLimiter(max(1, c.Door.Serving.Limit()/4))}
 }
 
 // Waiting is what requests pass that wait for every member.
-func (d *Door) Waiting() *door.Gate { return d.waiting }
+func (d *Door) Waiting() *door.Limiter { return d.waiting }
 
 // Mount adds the operations' routes and the OpenAPI document to r, in the order of the route table.
 func (d *Door) Mount(r *mux.Router) {
@@ -82,12 +82,12 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 	return func(w http.ResponseWriter, q *http.Request) {
 		body, err := d.door.ReadBody(w, q)
 		defer body.Release()
-		place := d.door.Enter(d.door.Serving, q)
+		place := d.door.Acquire(d.door.Serving, q)
 		if place == nil {
 			d.refuse(w, q, b, door.Busy())
 			return
 		}
-		defer func() { place.Leave() }()
+		defer func() { place.Release() }()
 		if err != nil {
 			d.refuse(w, q, b, err)
 			return
@@ -99,12 +99,12 @@ func (d *Door) handler(rt wire.Route) http.HandlerFunc {
 		}
 		call.MaxPlaintext = d.maxText
 		if call.Wait == gate.WaitAll {
-			waiting := d.door.Enter(d.waiting, q)
+			waiting := d.door.Acquire(d.waiting, q)
 			if waiting == nil {
 				d.refuse(w, q, b, door.Busy())
 				return
 			}
-			place.Leave()
+			place.Release()
 			place = waiting
 			door.Extend(w, cmp.Or(call.Timeout, door.Longest))
 		}

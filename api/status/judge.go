@@ -152,7 +152,7 @@ const (
 )
 
 // JudgeMembers warns of votes that are missing, and of those that should be gone.
-func (r *Report) JudgeMembers(members []kms.Member) *Bearing {
+func (r *Report) JudgeMembers(members []kms.Member) *Tolerance {
 	for _, m := range members {
 		switch {
 		case m.Voter && m.Replica:
@@ -164,7 +164,7 @@ func (r *Report) JudgeMembers(members []kms.Member) *Bearing {
 			r.Warn("joining", "%s has no vote yet", m.Name)
 		}
 	}
-	b := Bears(members, "")
+	b := FaultTolerance(members, "")
 	if b.MayFail <= 0 {
 		r.Warn("bearing", "%s", strings.TrimSuffix(b.String(), "."))
 		if b.MayFail < 0 { // without a majority no node can be added

@@ -97,7 +97,7 @@ type Config struct {
 type Door struct {
 	node Node
 	door *door.Door
-	gate *door.Gate // of the requests with a body
+	gate *door.Limiter // of the requests with a body
 
 	metrics   http.Handler
 	mayScrape func(bearer string) error
@@ -108,11 +108,11 @@ func New(c Config) *Door {
 	if c.Concurrency <= 0 {
 		c.Concurrency = 64
 	}
-	return &Door{node: c.Node, door: c.Door, gate: door.NewGate(c.Concurrency), metrics: c.Metrics, mayScrape: c.MayScrape}
+	return &Door{node: c.Node, door: c.Door, gate: door.NewLimiter(c.Concurrency), metrics: c.Metrics, mayScrape: c.MayScrape}
 }
 
 // Gate is what the requests with a body pass.
-func (d *Door) Gate() *door.Gate { return d.gate }
+func (d *Door) Gate() *door.Limiter { return d.gate }
 
 // Mount adds the system routes to r. It comes before the REST door's Mount: on a sealed node the
 // list of members is answered here.
@@ -311,12 +311,12 @@ func (d *Door) withBody(w http.ResponseWriter, q *http.Request, name string, in 
 		return
 	}
 	defer body.Release()
-	place := d.door.Enter(d.gate, q)
+	place := d.door.Acquire(d.gate, q)
 	if place == nil {
 		d.refuse(w, q, name, kms.Errorf(kms.CodeThrottled, "The node is serving as many of these requests as it may; try again later."))
 		return
 	}
-	defer place.Leave()
+	defer place.Release()
 	if err := door.Decode(body.Bytes, in); err != nil {
 		d.refuse(w, q, name, err)
 		return

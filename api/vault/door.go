@@ -146,8 +146,8 @@ func (d *Door) serve(w http.ResponseWriter, q *http.Request) {
 	}
 	body, err := d.edge.ReadBody(w, q)
 	defer body.Release()
-	if place := d.edge.Enter(d.edge.Serving, q); place != nil {
-		defer place.Leave()
+	if place := d.edge.Acquire(d.edge.Serving, q); place != nil {
+		defer place.Release()
 	} else {
 		err = door.Busy()
 	}

@@ -238,7 +238,7 @@ func takeVote[Request any](ctx context.Context, a commands, name, verb, done str
 		if err != nil { // who may remove members may be forbidden to read them
 			return ""
 		}
-		return status.Bears(answer.Members, without).String() + "\n"
+		return status.FaultTolerance(answer.Members, without).String() + "\n"
 	}
 	if !yes && a.Asks() {
 		without := bearing(name)

@@ -88,7 +88,7 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		ballast := make([]byte, ballastSize)
 		defer runtime.KeepAlive(ballast)
 		platform.HugeHeap(hugeHeap) // after the ballast, which would be cleared, and so touched, in memory that was used before
-		s, err := server.New(cfg, server.Seams{Version: version})
+		s, err := server.New(cfg, server.TestHooks{Version: version})
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ type Options struct {
 	TLS       bool     // the API is served over TLS, with the nodes' certificates
 	Env       []string // added to the environment of processes, NAME=value
 	Config    func(i int, c *server.Config)
-	Seams     func(i int, s *server.Seams) // inside the test process only
+	Seams     func(i int, s *server.TestHooks) // inside the test process only
 }
 
 // Cluster is a running cluster.
@@ -254,7 +254,7 @@ func (n *Node) TryStart() error {
 
 // startInside needs mu.
 func (n *Node) startInside(log *os.File) error {
-	seams := server.Seams{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer), Timing: FastTiming}
+	seams := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer), Timing: FastTiming}
 	if n.c.o.Seams != nil {
 		n.c.o.Seams(n.i, &seams)
 	}

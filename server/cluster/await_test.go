@@ -305,7 +305,7 @@ func TestLoweredBound(t *testing.T) {
 	}
 
 	state := fsm.New(fsm.Options{})
-	r := &Replica{cfg: Config{Opened: &testOpened{f: state}}, fsm: state}
+	r := &Node{cfg: Config{Opened: &testOpened{f: state}}, fsm: state}
 	first := polled{sent: 1, bound: long, lowered: r.lease.report(long)}
 	r.renew(first)
 	stale := polled{sent: 2, bound: long, lowered: r.lease.report(long)}

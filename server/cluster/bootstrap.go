@@ -19,52 +19,52 @@ import (
 // belong is the goroutine that gets this node a place: it forms the cluster when every expected peer
 // is there without state, asks the leader to be taken in when there is a cluster, and keeps this
 // node's record true.
-func (r *Replica) belong() {
+func (n *Node) joinLoop() {
 	told := ""
 	for {
-		err := r.settleIn()
-		interval := r.timing.Join
+		err := n.settleIn()
+		interval := n.timing.Join
 		switch {
 		case err == nil:
 			told = ""
-			r.seeking.Store(nil)
-			interval = max(interval, min(4*r.timing.Join, time.Second))
-		case r.ctx.Err() != nil:
+			n.joinStatus.Store(nil)
+			interval = max(interval, min(4*n.timing.Join, time.Second))
+		case n.ctx.Err() != nil:
 		case err.Error() != told:
 			why := err.Error()
 			told = why
-			r.seeking.Store(&why)
-			r.log.Info("this node looks for its place in the cluster", "because", told)
+			n.joinStatus.Store(&why)
+			n.log.Info("this node looks for its place in the cluster", "because", told)
 		}
-		if !tick.Wait(r.ctx, interval) {
+		if !tick.Wait(n.ctx, interval) {
 			return
 		}
 	}
 }
 
 // settleIn takes the next step; nil means that nothing is left to do.
-func (r *Replica) settleIn() error {
-	ctx, cancel := context.WithTimeout(r.ctx, r.timing.Confirm)
+func (n *Node) settleIn() error {
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
-	if len(r.raft.Servers()) == 0 {
-		return r.formOrJoin(ctx)
+	if len(n.raft.Servers()) == 0 {
+		return n.formOrJoin(ctx)
 	}
-	leader := r.raft.LeaderName()
-	n, _, known := membership.Find(r.fsm.View(), r.name)
+	leader := n.raft.LeaderName()
+	record, _, known := membership.Find(n.fsm.View(), n.name)
 	switch {
-	case leader != "" && known && n.Same(r.id.record()) && r.outcast.Load() == nil:
+	case leader != "" && known && record.Same(n.id.record()) && n.rejectedReason.Load() == nil:
 		return nil
-	case r.leadership.Load() != nil:
-		return r.join(ctx, r.id.record())
-	case leader != "" && leader != r.name:
-		_, err := rpc.Call[empty](ctx, r.transport, leader, r.id.joinMethod(), empty{})
-		return r.heedRefusal(err)
+	case n.leadership.Load() != nil:
+		return n.join(ctx, n.id.record())
+	case leader != "" && leader != n.name:
+		_, err := rpc.Call[empty](ctx, n.transport, leader, n.id.joinMethod(), empty{})
+		return n.heedRefusal(err)
 	}
 	// Without a leader, as a node is when the others dropped it, the others say how it stands.
-	peers := r.askStatus(ctx)
-	why := lack(r.raft.Servers(), r.nodeID, r.status(), peers)
-	r.lacking.Store(&why)
-	return r.joinAnywhere(ctx, peers)
+	peers := n.askStatus(ctx)
+	why := lack(n.raft.Servers(), n.nodeID, n.status(), peers)
+	n.awaitedVoters.Store(&why)
+	return n.joinAnywhere(ctx, peers)
 }
 
 // lack says which nodes an election waits for when voters have come back without what they had acknowledged, or "". own is
@@ -114,19 +114,19 @@ func lack(servers []raft.Server, self string, own statusAnswer, peers map[string
 }
 
 // formOrJoin is for a node without state.
-func (r *Replica) formOrJoin(ctx context.Context) error {
-	peers := r.askStatus(ctx)
-	servers, err := formation(r.id.cfg.Peers, r.name, r.status(), peers)
+func (n *Node) formOrJoin(ctx context.Context) error {
+	peers := n.askStatus(ctx)
+	servers, err := formation(n.id.cfg.Peers, n.name, n.status(), peers)
 	switch {
 	case err != nil:
 		return err
 	case servers == nil:
-		return r.joinAnywhere(ctx, peers)
-	case r.id.cfg.Dir.ClusterID() != "":
+		return n.joinAnywhere(ctx, peers)
+	case n.id.cfg.Dir.ClusterID() != "":
 		return rpc.Errorf(rpc.KindRefused, "this node was part of a cluster but has lost its log; it waits for a member to let it join again")
 	}
-	r.log.Info("forming the cluster", "servers", servers)
-	if err := await(ctx, r.raft.BootstrapCluster(raft.Configuration{Servers: servers})); err != nil {
+	n.log.Info("forming the cluster", "servers", servers)
+	if err := await(ctx, n.raft.BootstrapCluster(raft.Configuration{Servers: servers})); err != nil {
 		return rpc.Errorf(rpc.KindNoQuorum, "forming the cluster: %v", err)
 	}
 	return nil
@@ -172,42 +172,42 @@ func formation(list []Peer, name string, own statusAnswer, peers map[string]stat
 }
 
 // joinAnywhere asks the leader that the peers name to take this node in.
-func (r *Replica) joinAnywhere(ctx context.Context, peers map[string]statusAnswer) error {
+func (n *Node) joinAnywhere(ctx context.Context, peers map[string]statusAnswer) error {
 	err := error(rpc.Errorf(rpc.KindNoQuorum, "the cluster has no leader now"))
-	asked := map[string]bool{"": true, r.name: true}
+	asked := map[string]bool{"": true, n.name: true}
 	for _, answer := range peers {
 		if asked[answer.Leader] {
 			continue
 		}
 		asked[answer.Leader] = true
-		if _, err = rpc.Call[empty](ctx, r.transport, answer.Leader, r.id.joinMethod(), empty{}); err == nil {
-			r.outcast.Store(nil)
+		if _, err = rpc.Call[empty](ctx, n.transport, answer.Leader, n.id.joinMethod(), empty{}); err == nil {
+			n.rejectedReason.Store(nil)
 			return nil
 		}
 	}
-	return r.heedRefusal(err)
+	return n.heedRefusal(err)
 }
 
 // heedRefusal remembers that the others refuse this node, for it to say so.
-func (r *Replica) heedRefusal(err error) error {
-	r.heedRemoval(err)
+func (n *Node) heedRefusal(err error) error {
+	n.heedRemoval(err)
 	if kind := rpc.KindOf(err); kind == rpc.KindRefused || kind == rpc.KindNoMember {
 		why := err.Error()
-		r.outcast.Store(&why)
+		n.rejectedReason.Store(&why)
 	}
 	return err
 }
 
 // askStatus asks every node that is expected or known.
-func (r *Replica) askStatus(ctx context.Context) map[string]statusAnswer {
+func (n *Node) askStatus(ctx context.Context) map[string]statusAnswer {
 	names := map[string]bool{}
-	for _, p := range r.id.cfg.Peers {
+	for _, p := range n.id.cfg.Peers {
 		names[p.Name] = true
 	}
-	for name := range membership.All(r.fsm.View()) {
+	for name := range membership.All(n.fsm.View()) {
 		names[name] = true
 	}
-	delete(names, r.name)
+	delete(names, n.name)
 	var (
 		wg      sync.WaitGroup
 		mu      sync.Mutex
@@ -215,11 +215,11 @@ func (r *Replica) askStatus(ctx context.Context) map[string]statusAnswer {
 	)
 	for name := range names {
 		wg.Go(func() {
-			answer, err := rpc.Call[statusAnswer](ctx, r.transport, name, methodStatus, empty{})
+			answer, err := rpc.Call[statusAnswer](ctx, n.transport, name, methodStatus, empty{})
 			if rpc.KindOf(err) == rpc.KindQuarantined { // its data directory is of an earlier epoch: it is there, and not as a voter
 				answer, err = statusAnswer{HasState: true}, nil
 			}
-			if r.heedRefusal(err) == nil {
+			if n.heedRefusal(err) == nil {
 				mu.Lock()
 				answers[name] = answer
 				mu.Unlock()
@@ -231,9 +231,9 @@ func (r *Replica) askStatus(ctx context.Context) map[string]statusAnswer {
 }
 
 // status is this node's answer to askStatus.
-func (r *Replica) status() statusAnswer {
+func (n *Node) status() statusAnswer {
 	return statusAnswer{
-		NodeID: r.nodeID, List: r.id.listHash(), Leader: r.raft.LeaderName(), Replica: r.id.cfg.Replica,
-		HasState: len(r.raft.Servers()) > 0 || r.raft.LastIndex() > 0 || r.id.cfg.Dir.ClusterID() != "", Doubt: r.raft.Doubt(),
+		NodeID: n.nodeID, List: n.id.listHash(), Leader: n.raft.LeaderName(), Replica: n.id.cfg.Replica,
+		HasState: len(n.raft.Servers()) > 0 || n.raft.LastIndex() > 0 || n.id.cfg.Dir.ClusterID() != "", Doubt: n.raft.Doubt(),
 	}
 }

@@ -69,7 +69,7 @@ func TestUndecodableAnswerIsUnknown(t *testing.T) {
 
 // A leadership is cancelled before it is taken out of sight, so that becomeReady cannot put it back.
 func TestDepose(t *testing.T) {
-	r := &Replica{}
+	r := &Node{}
 	g := &leadership{}
 	inSight := false
 	g.cancel = func() { inSight = r.leadership.Load() == g }

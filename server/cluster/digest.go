@@ -73,13 +73,13 @@ func (d digests) newest() (index uint64) {
 }
 
 // report is how this node is, for the leader.
-func (r *Replica) report() pollRequest {
-	bound := r.ownBound()
-	r.longBound.note(bound, r.clock.Boot())
-	v := r.fsm.View()
+func (n *Node) report() pollRequest {
+	bound := n.ownBound()
+	n.longBound.note(bound, n.clock.Boot())
+	v := n.fsm.View()
 	q := pollRequest{
 		Bound: bound.Milliseconds(), Sealed: bound == 0, Applied: v.Index(),
-		Trouble: r.illness(), Quarantined: r.quarantined() != "",
+		Trouble: n.unhealthyReason(), Quarantined: n.quarantined() != "",
 	}
 	index, digest := v.Checkpoint()
 	if index == 0 {
@@ -90,28 +90,28 @@ func (r *Replica) report() pollRequest {
 }
 
 // illness says why this node should not lead, or "".
-func (r *Replica) illness() string {
-	if why := r.quarantined(); why != "" {
+func (n *Node) unhealthyReason() string {
+	if why := n.quarantined(); why != "" {
 		return why
 	}
-	if why := r.diskTrouble(); why != "" {
+	if why := n.diskTrouble(); why != "" {
 		return why
 	}
-	if d := r.raft.Doubt(); d != consensus.Sure {
+	if d := n.raft.Doubt(); d != consensus.Sure {
 		return d.String()
 	}
-	if r.resigned.Load() {
+	if n.resigned.Load() {
 		return stoppingReason
 	}
-	return r.cfg.Unfit()
+	return n.cfg.Unfit()
 }
 
 // verdict notes a member's digest and answers with what is known of its checkpoint.
-func (r *Replica) verdict(g *leadership, id string, q pollRequest) verdict {
+func (n *Node) verdict(g *leadership, id string, q pollRequest) verdict {
 	if q.CheckIndex == 0 {
 		return verdict{}
 	}
-	voters := r.voterIDs()
+	voters := n.voterIDs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if q.Quarantined { // judged already: it neither counts nor makes a split
@@ -119,50 +119,50 @@ func (r *Replica) verdict(g *leadership, id string, q pollRequest) verdict {
 	} else {
 		g.digests.note(id, q.CheckIndex, q.CheckDigest)
 	}
-	return g.digests.judge(q.CheckIndex, voters, r.awaited(g))
+	return g.digests.judge(q.CheckIndex, voters, n.awaited(g))
 }
 
 // awaited says of a voter whether its digest is still to come: it is alive and well. g.mu is held.
-func (r *Replica) awaited(g *leadership) func(id string) bool {
-	now := r.clock.Boot()
+func (n *Node) awaited(g *leadership) func(id string) bool {
+	now := n.clock.Boot()
 	return func(id string) bool {
 		c := g.members[id]
 		if c == nil {
-			return now-g.since <= r.timing.Contact
+			return now-g.since <= n.timing.Contact
 		}
-		return now-c.last <= r.timing.Contact && c.report.Trouble == ""
+		return now-c.last <= n.timing.Contact && c.report.Trouble == ""
 	}
 }
 
 // judge looks at the newest checkpoint as the leader: a split stops writes, until a majority shows.
-func (r *Replica) judge(g *leadership) {
-	voters := r.voterIDs()
+func (n *Node) judge(g *leadership) {
+	voters := n.voterIDs()
 	g.mu.Lock()
 	index := g.digests.newest()
-	v := g.digests.judge(index, voters, r.awaited(g))
+	v := g.digests.judge(index, voters, n.awaited(g))
 	g.mu.Unlock()
 	if index != 0 {
-		r.heedSplit(v)
+		n.heedSplit(v)
 	}
 }
 
-func (r *Replica) heedSplit(v verdict) {
+func (n *Node) heedSplit(v verdict) {
 	switch {
-	case v.Split && r.split.CompareAndSwap(false, true):
-		r.log.Error("digests have no majority", "checkpoint", v.Index, "consequence", splitReason)
-		r.tell(Event{Name: EventSplit, Reason: splitReason})
-	case v.Majority != nil && r.split.CompareAndSwap(true, false):
-		r.log.Info("a majority of the digests agrees again", "checkpoint", v.Index)
-		r.tell(Event{Name: EventSplitEnded})
+	case v.Split && n.split.CompareAndSwap(false, true):
+		n.log.Error("digests have no majority", "checkpoint", v.Index, "consequence", splitReason)
+		n.tell(Event{Name: EventSplit, Reason: splitReason})
+	case v.Majority != nil && n.split.CompareAndSwap(true, false):
+		n.log.Info("a majority of the digests agrees again", "checkpoint", v.Index)
+		n.tell(Event{Name: EventSplitEnded})
 	}
 }
 
 // heed acts on the leader's verdict over the digest in q: a node whose state is not the majority's
 // quarantines itself.
-func (r *Replica) heed(q pollRequest, v verdict) {
-	r.heedSplit(v)
+func (n *Node) heed(q pollRequest, v verdict) {
+	n.heedSplit(v)
 	if v.Index != 0 && v.Index == q.CheckIndex && v.Majority != nil && !bytes.Equal(v.Majority, q.CheckDigest) {
-		r.quarantine(fmt.Sprintf("at checkpoint %d the state of this node differs from the majority's, so it serves nothing", v.Index))
+		n.quarantine(fmt.Sprintf("at checkpoint %d the state of this node differs from the majority's, so it serves nothing", v.Index))
 	}
 }
 
@@ -171,51 +171,51 @@ func (r *Replica) heed(q pollRequest, v verdict) {
 const keepAdvice = "its data directory may be the only one that has what the others lack: stop the node, move the directory away and keep it, start the node to let it join anew, and compare the two with 'lockstep operator fsck --compare'"
 
 // quarantine takes this node out of service until the process ends.
-func (r *Replica) quarantine(why string) {
+func (n *Node) quarantine(why string) {
 	why += "; " + keepAdvice
-	if r.unfit.CompareAndSwap(nil, &why) {
-		r.log.Error("this node is quarantined", "reason", why)
-		r.tell(Event{Name: EventQuarantined, Reason: why})
+	if n.quarantineReason.CompareAndSwap(nil, &why) {
+		n.log.Error("this node is quarantined", "reason", why)
+		n.tell(Event{Name: EventQuarantined, Reason: why})
 	}
-	r.dropLease()
+	n.dropLease()
 }
 
 // quarantined says why this node is quarantined, or "". One whose state machine has stopped is too.
-func (r *Replica) quarantined() string {
-	if err := r.fsm.Err(); err != nil {
+func (n *Node) quarantined() string {
+	if err := n.fsm.Err(); err != nil {
 		return "the state machine has stopped: " + err.Error()
 	}
-	if why := r.unfit.Load(); why != nil {
+	if why := n.quarantineReason.Load(); why != nil {
 		return *why
 	}
 	return ""
 }
 
 // Sound returns nil unless this node's state is known to be wrong; then KindQuarantined.
-func (r *Replica) Sound() error {
-	if why := r.quarantined(); why != "" {
+func (n *Node) Sound() error {
+	if why := n.quarantined(); why != "" {
 		return rpc.Errorf(rpc.KindQuarantined, "%s", why)
 	}
 	return nil
 }
 
 // checkpoint marks an index for the digests to be compared at, when something changed since the last.
-func (r *Replica) checkpoint(g *leadership) {
-	now := r.clock.Boot()
+func (n *Node) checkpoint(g *leadership) {
+	now := n.clock.Boot()
 	g.mu.Lock()
-	due := now-g.checked >= r.timing.Checkpoint
+	due := now-g.checked >= n.timing.Checkpoint
 	if due {
 		g.checked = now
 	}
 	g.mu.Unlock()
-	v := r.fsm.View()
+	v := n.fsm.View()
 	if last, _ := v.Checkpoint(); !due || last == v.Index() {
 		return
 	}
-	command := fsm.EncodeCheckpoint(r.stamp(g))
-	r.tasks.Go(func() {
-		if _, err := r.apply(g.ctx, command); err != nil && g.ctx.Err() == nil {
-			r.log.Warn("proposing a checkpoint failed", "error", err)
+	command := fsm.EncodeCheckpoint(n.stamp(g))
+	n.tasks.Go(func() {
+		if _, err := n.apply(g.ctx, command); err != nil && g.ctx.Err() == nil {
+			n.log.Warn("proposing a checkpoint failed", "error", err)
 		}
 	})
 }

@@ -40,18 +40,18 @@ func beginning(epoch uint64) string {
 
 // takeOver lets a directory that a person has recovered become the cluster at its first start. It is refused while others go on that have a
 // leader: then no majority was lost, and this node would put an end to them.
-func (r *Replica) takeOver() error {
-	own := r.id.cfg
+func (n *Node) takeOver() error {
+	own := n.id.cfg
 	if !own.Dir.Recovered() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, r.timing.Confirm)
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
 	leaders := make(chan string, len(own.Peers))
 	for _, p := range own.Peers {
 		go func() {
-			answer, err := rpc.Call[statusAnswer](ctx, r.transport, p.Name, methodStatus, empty{})
-			if err != nil || p.Name == r.name || answer.Leader == r.name {
+			answer, err := rpc.Call[statusAnswer](ctx, n.transport, p.Name, methodStatus, empty{})
+			if err != nil || p.Name == n.name || answer.Leader == n.name {
 				answer.Leader = ""
 			}
 			leaders <- answer.Leader
@@ -66,37 +66,37 @@ func (r *Replica) takeOver() error {
 	if err := own.Dir.SetRecovered(false); err != nil {
 		return err
 	}
-	r.transport.CutRaft(true) // who was let in meanwhile has not heard of the epoch
-	r.transport.CutRaft(false)
+	n.transport.CutRaft(true) // who was let in meanwhile has not heard of the epoch
+	n.transport.CutRaft(false)
 	return nil
 }
 
 // settleEpoch notes in which epoch this node's log began, for a directory that does not say so yet, and heeds what it was told before.
-func (r *Replica) settleEpoch() error {
-	dir := r.id.cfg.Dir
+func (n *Node) settleEpoch() error {
+	dir := n.id.cfg.Dir
 	if dir.ClusterID() != "" { // a directory gets its epoch before its cluster id, so one without is of the first, or a snapshot tells
-		if err := dir.SetEpochs(r.fsm.View().Began(), 0); err != nil {
+		if err := dir.SetEpochs(n.fsm.View().Began(), 0); err != nil {
 			return err
 		}
 	}
 	if began, latest := dir.Epochs(); latest > began {
-		r.leaveBehind(latest, "")
+		n.leaveBehind(latest, "")
 	}
-	behind := r.leaveBehind
-	r.id.behind.Store(&behind)
-	r.transport.Recheck() // who was let in before this node knew
+	behind := n.leaveBehind
+	n.id.behind.Store(&behind)
+	n.transport.Recheck() // who was let in before this node knew
 	return nil
 }
 
 // leaveBehind takes this node out of the cluster's way, for good: only a person can say that its state is to go on after all (consensus.Recover).
-func (r *Replica) leaveBehind(latest uint64, from string) {
-	if err := r.id.cfg.Dir.SetEpochs(0, latest); err != nil {
-		r.log.Error("that this node was left behind could not be noted; it hears of it again after a start", "error", err)
+func (n *Node) leaveBehind(latest uint64, from string) {
+	if err := n.id.cfg.Dir.SetEpochs(0, latest); err != nil {
+		n.log.Error("that this node was left behind could not be noted; it hears of it again after a start", "error", err)
 	}
-	r.raft.Leave()
+	n.raft.Release()
 	why := "this node's data directory is from before " + beginning(latest)
 	if from != "" {
 		why += ", as node " + from + " says"
 	}
-	r.quarantine(why + ", and the cluster goes on without it (if the node had another directory since, start it with that one)")
+	n.quarantine(why + ", and the cluster goes on without it (if the node had another directory since, start it with that one)")
 }

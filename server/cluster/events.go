@@ -39,9 +39,9 @@ const (
 )
 
 // tell tells an event to whoever listens.
-func (r *Replica) tell(e Event) {
-	if r.cfg.Events != nil {
-		r.cfg.Events(e)
+func (n *Node) tell(e Event) {
+	if n.cfg.Events != nil {
+		n.cfg.Events(e)
 	}
 }
 
@@ -53,26 +53,26 @@ type condition struct {
 }
 
 // look tells what has changed since the last look.
-func (r *Replica) look(c *condition) {
-	switch err := r.Lease(); {
-	case r.cfg.Opened.Sealed(): // it has none and needs none
+func (n *Node) look(c *condition) {
+	switch err := n.Lease(); {
+	case n.cfg.Opened.Sealed(): // it has none and needs none
 		c.leased, c.unleased = false, false
 	case err == nil && c.unleased:
 		c.leased, c.unleased = true, false
-		r.tell(Event{Name: EventLeaseRegained})
+		n.tell(Event{Name: EventLeaseRegained})
 	case err == nil:
 		c.leased = true
 	case c.leased && !c.unleased:
 		c.unleased = true
-		r.tell(Event{Name: EventLeaseLost, Reason: err.Error()})
+		n.tell(Event{Name: EventLeaseLost, Reason: err.Error()})
 	}
-	offset, known := r.clockOffset()
+	offset, known := n.clockOffset()
 	if skewed := offset.Abs() > clockTolerance; known && skewed != c.skewed {
 		c.skewed = skewed
 		name := EventClockWell
 		if skewed {
 			name = EventClockOff
 		}
-		r.tell(Event{Name: name, Offset: offset})
+		n.tell(Event{Name: name, Offset: offset})
 	}
 }

@@ -12,40 +12,40 @@ import (
 
 // watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Whatever ends by time asks
 // that record, so nothing is destroyed on the strength of a jump that a leader had no time to write down.
-func (r *Replica) watchTime(g *leadership) {
-	v := r.fsm.View()
+func (n *Node) watchTime(g *leadership) {
+	v := n.fsm.View()
 	if !g.noting.CompareAndSwap(false, true) {
 		return
 	}
 	// Nobody can cancel a deletion now, so this time is not measured.
-	if r.refusesProposals() != nil || r.split.Load() {
+	if n.refusesProposals() != nil || n.split.Load() {
 		g.measured = nil
 		g.noting.Store(false)
 		return
 	}
 	if !level.Taken(v, level.SeenTime) {
-		g.found = r.median(g)
+		g.found = n.median(g)
 		g.noting.Store(false)
 		return
 	}
 	clock := v.ClockAt(g.found)
-	clock.Agreed = v.ClockAt(r.median(g)).Agreed // The first record keeps a release that came after g.found.
-	next, line, write := r.readTime(g, clock)
+	clock.Agreed = v.ClockAt(n.median(g)).Agreed // The first record keeps a release that came after g.found.
+	next, line, write := n.readTime(g, clock)
 	if !write {
 		g.measured = line
 		g.noting.Store(false)
 		return
 	}
-	r.tasks.Go(func() {
+	n.tasks.Go(func() {
 		defer g.noting.Store(false)
-		if err := r.putClock(g, v, next); err != nil {
-			r.log.Debug("the time was not noted", "error", err)
+		if err := n.putClock(g, v, next); err != nil {
+			n.log.Debug("the time was not noted", "error", err)
 			return
 		}
 		g.measured = line
-		if n := len(next.Gaps); n > 0 && next.Gaps[n-1].To == next.Seen {
-			gap := next.Gaps[n-1]
-			r.log.Warn("the clocks jumped, or the cluster was off or sealed: this time counts for no waiting period",
+		if count := len(next.Gaps); count > 0 && next.Gaps[count-1].To == next.Seen {
+			gap := next.Gaps[count-1]
+			n.log.Warn("the clocks jumped, or the cluster was off or sealed: this time counts for no waiting period",
 				"from", time.UnixMilli(gap.From).UTC(), "to", time.UnixMilli(gap.To).UTC())
 		}
 	})
@@ -54,14 +54,14 @@ func (r *Replica) watchTime(g *leadership) {
 // readTime compares the voters' clocks with the time that this leader has measured on its boot clock, or else with the
 // time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be
 // written.
-func (r *Replica) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logtime.Sample, write bool) {
-	boot := r.clock.Boot()
-	now := r.medianAt(g, boot)
+func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logtime.Sample, write bool) {
+	boot := n.clock.Boot()
+	now := n.medianAt(g, boot)
 	first := c.Seen == 0
 	if first {
 		c.Seen = g.found
 	}
-	if r.cfg.Opened.Sealed() { // nobody can cancel a deletion now, so this time is not noted as seen
+	if n.cfg.Opened.Sealed() { // nobody can cancel a deletion now, so this time is not noted as seen
 		return c, nil, first && now-c.Seen >= fsm.ClockStep
 	}
 	expected, line := c.Seen, g.measured
@@ -76,9 +76,9 @@ func (r *Replica) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *lo
 }
 
 // putClock logs the Clock as a duty of the leader, unless it has changed since v.
-func (r *Replica) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
+func (n *Node) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	write, guard := v.PutClock(c)
-	stamp := r.stamp(g)
+	stamp := n.stamp(g)
 	t := fsm.Txn{Event: "time.noted", Based: max(stamp, v.LogTime()), Guards: []fsm.Guard{guard},
 		Writes: []fsm.Write{write}}
 	rand.Read(t.ID[:])
@@ -86,7 +86,7 @@ func (r *Replica) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 	if err != nil {
 		return err
 	}
-	answer, err := r.apply(g.ctx, command)
+	answer, err := n.apply(g.ctx, command)
 	if err != nil {
 		return err
 	}
@@ -97,10 +97,10 @@ func (r *Replica) putClock(g *leadership, v *fsm.View, c fsm.Clock) error {
 }
 
 // Seen returns what a state says of the time that the cluster has seen pass.
-func (r *Replica) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(r.Clock()) }
+func (n *Node) Seen(v *fsm.View) fsm.Clock { return v.ClockAt(n.Clock()) }
 
 // Elapsed is Due for the end of a wait from one time until another, in which gaps do not count.
-func (r *Replica) Elapsed(from, until int64) bool {
-	c := r.fsm.View().Clock()
-	return c.Elapsed(from, until) && r.Due(c.End(from, until))
+func (n *Node) Elapsed(from, until int64) bool {
+	c := n.fsm.View().Clock()
+	return c.Elapsed(from, until) && n.Due(c.End(from, until))
 }

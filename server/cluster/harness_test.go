@@ -101,7 +101,7 @@ type testNode struct {
 
 	data      *storage.Dir
 	transport *transport.Transport
-	r         *Replica
+	r         *Node
 }
 
 // testClock is the system's clock, shifted by what a test says.

@@ -63,13 +63,13 @@ type contact struct {
 
 // lead follows Raft's leadership: it begins a leadership when elected, makes it public once ready, and
 // does the leader's duties.
-func (r *Replica) lead() {
-	r.registerLevels()
-	changes := r.raft.LeaderCh()
+func (n *Node) lead() {
+	n.registerLevels()
+	changes := n.raft.LeaderCh()
 	var g *leadership // this term's, ready or not
 	end := func() {
 		if g != nil {
-			r.endLeadership(g)
+			n.endLeadership(g)
 			g = nil
 		}
 	}
@@ -77,75 +77,75 @@ func (r *Replica) lead() {
 	for {
 		var duty <-chan time.Time // a follower has no duties
 		if g != nil {
-			duty = tick.Next(r.timing.Duty)
+			duty = tick.Next(n.timing.Duty)
 		}
 		select {
-		case <-r.ctx.Done():
+		case <-n.ctx.Done():
 			return
 		case leads := <-changes:
 			end()
 			if leads {
-				g = r.newLeadership()
+				g = n.newLeadership()
 			}
 		case <-duty:
 			// LeaderCh keeps only the newest change: a loss and a win between two looks show as a new term.
-			if g.term != r.raft.CurrentTerm() && r.raft.State() == raft.Leader {
+			if g.term != n.raft.CurrentTerm() && n.raft.State() == raft.Leader {
 				end()
-				g = r.newLeadership()
+				g = n.newLeadership()
 			}
-			r.duties(g)
+			n.duties(g)
 		}
 	}
 }
 
 // endLeadership ends g, ready or not. It is cancelled first: becomeReady makes it public and then looks whether it was
 // cancelled, so one of the two takes it back.
-func (r *Replica) endLeadership(g *leadership) {
+func (n *Node) endLeadership(g *leadership) {
 	g.cancel()
-	r.leadership.Store(nil)
+	n.leadership.Store(nil)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.told {
-		r.tell(Event{Name: EventDeposed, Term: g.term})
+		n.tell(Event{Name: EventDeposed, Term: g.term})
 	}
 }
 
 // announce tells that this node leads. If the leadership is over already, neither its beginning nor its end is told.
-func (r *Replica) announce(g *leadership) {
+func (n *Node) announce(g *leadership) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.ctx.Err() == nil {
 		g.told = true
-		r.tell(Event{Name: EventElected, Term: g.term})
+		n.tell(Event{Name: EventElected, Term: g.term})
 	}
 }
 
 // newLeadership begins the leadership of the current term. It becomes ready in a goroutine of its own.
-func (r *Replica) newLeadership() *leadership {
-	g := &leadership{term: r.raft.CurrentTerm(), since: r.clock.Boot(), members: map[string]*contact{}, digests: digests{},
+func (n *Node) newLeadership() *leadership {
+	g := &leadership{term: n.raft.CurrentTerm(), since: n.clock.Boot(), members: map[string]*contact{}, digests: digests{},
 		entry: semaphore.NewWeighted(everyEntry), newcomer: semaphore.NewWeighted(1),
 		shrinking: semaphore.NewWeighted(1)}
-	g.ctx, g.cancel = context.WithCancel(r.ctx)
-	g.clocks = logtime.New(r.fsm.View().LogTime(), g.since)
+	g.ctx, g.cancel = context.WithCancel(n.ctx)
+	g.clocks = logtime.New(n.fsm.View().LogTime(), g.since)
 	g.checked, g.worked = g.since, g.since
-	r.tasks.Go(func() { r.becomeReady(g) })
+	n.tasks.Go(func() { n.becomeReady(g) })
 	return g
 }
 
 // becomeReady makes g public once an entry of its term is committed and applied, and a majority of the
 // voters told their clocks.
-func (r *Replica) becomeReady(g *leadership) {
+func (n *Node) becomeReady(g *leadership) {
 	for g.ctx.Err() == nil {
-		if err := await(g.ctx, r.raft.Barrier(r.timing.Propose)); err == nil {
-			err = r.verify(g)
-			if err == nil && r.stillLeads(g) {
-				r.log.Info("this node leads", "term", g.term)
-				g.found = cmp.Or(r.LogNow(), r.median(g)) // a new cluster has no time yet
-				r.leadership.Store(g)
-				if !r.stillLeads(g) || g.ctx.Err() != nil {
-					r.leadership.CompareAndSwap(g, nil)
+		if err := await(g.ctx, n.raft.Barrier(n.timing.Propose)); err == nil {
+			err = n.verify(g)
+			if err == nil && n.stillLeads(g) {
+				n.log.Info("this node leads", "term", g.term)
+				g.found = cmp.Or(n.LogNow(), n.median(g)) // a new cluster has no time yet
+				n.leadership.Store(g)
+				if !n.stillLeads(g) || g.ctx.Err() != nil {
+					n.leadership.CompareAndSwap(g, nil)
 				}
-				r.announce(g)
+				n.announce(g)
 				return
 			}
 		}
@@ -155,26 +155,26 @@ func (r *Replica) becomeReady(g *leadership) {
 	}
 }
 
-func (r *Replica) stillLeads(g *leadership) bool {
-	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == g.term
+func (n *Node) stillLeads(g *leadership) bool {
+	return n.raft.State() == raft.Leader && n.raft.CurrentTerm() == g.term
 }
 
 // duties is the leader's work, done at every tick. What takes long runs in goroutines of its own,
 // one of each kind at a time.
-func (r *Replica) duties(g *leadership) {
-	if why := r.shouldStepDown(); why != "" {
-		r.handOver(why)
+func (n *Node) duties(g *leadership) {
+	if why := n.shouldStepDown(); why != "" {
+		n.handOver(why)
 	}
-	if r.leadership.Load() != g {
+	if n.leadership.Load() != g {
 		return
 	}
-	r.noteOwnClock(g)
-	r.judge(g)
-	r.tend(g)
-	r.raise(g)
-	r.checkpoint(g)
-	r.watchTime(g)
-	r.work(g)
+	n.noteOwnClock(g)
+	n.judge(g)
+	n.reconcile(g)
+	n.raise(g)
+	n.checkpoint(g)
+	n.watchTime(g)
+	n.work(g)
 }
 
 // await waits for a future of Raft or for the end of ctx. Raft forgets some futures when it shuts

@@ -37,33 +37,33 @@ const (
 
 // Lease returns nil while the freshness lease holds, else KindNoLease or KindQuarantined. A lease
 // lasts the bound that was in force when it was taken, or the bound now, whichever is less.
-func (r *Replica) Lease() error {
-	if r.leaseLeft() > 0 {
+func (n *Node) Lease() error {
+	if n.leaseLeft() > 0 {
 		return nil
 	}
-	return r.noLease()
+	return n.noLease()
 }
 
 // leaseLeft returns how long the lease holds still; 0 when there is none.
-func (r *Replica) leaseLeft() time.Duration {
-	l := r.lease.now.Load()
+func (n *Node) leaseLeft() time.Duration {
+	l := n.lease.now.Load()
 	if l == nil {
 		return 0
 	}
-	return max(0, l.sent+min(l.bound, r.cfg.Bound())-r.glance())
+	return max(0, l.sent+min(l.bound, n.cfg.Bound())-n.glance())
 }
 
-func (r *Replica) noLease() error {
+func (n *Node) noLease() error {
 	switch {
-	case r.quarantined() != "":
-		return rpc.Errorf(rpc.KindQuarantined, "%s", r.quarantined())
-	case r.diskTrouble() != "":
-		return rpc.Errorf(rpc.KindNoLease, "this node cannot keep up with the leader: %s", r.diskTrouble())
-	case r.outcast.Load() != nil:
-		return rpc.Errorf(rpc.KindNoLease, "this node has no place in the cluster: %s", *r.outcast.Load())
-	case r.lease.now.Load() == nil:
+	case n.quarantined() != "":
+		return rpc.Errorf(rpc.KindQuarantined, "%s", n.quarantined())
+	case n.diskTrouble() != "":
+		return rpc.Errorf(rpc.KindNoLease, "this node cannot keep up with the leader: %s", n.diskTrouble())
+	case n.rejectedReason.Load() != nil:
+		return rpc.Errorf(rpc.KindNoLease, "this node has no place in the cluster: %s", *n.rejectedReason.Load())
+	case n.lease.now.Load() == nil:
 		return rpc.Errorf(rpc.KindNoLease, "this node has not yet learned from the leader that it is up to date")
-	case r.raft.LeaderName() == "":
+	case n.raft.LeaderName() == "":
 		return rpc.Errorf(rpc.KindNoLease, "this node has heard of no leader for longer than the revocation bound")
 	}
 	return rpc.Errorf(rpc.KindNoLease, "the leader has not confirmed for longer than the revocation bound that this node is up to date")
@@ -72,11 +72,11 @@ func (r *Replica) noLease() error {
 // renew takes a lease from a poll whose index is opened. It does nothing when the node reported
 // itself sealed, or a shorter bound, since the poll was sent: whoever was told so does not wait for
 // this node, or not that long, whatever was reported after that.
-func (r *Replica) renew(p polled) {
-	k := &r.lease
+func (n *Node) renew(p polled) {
+	k := &n.lease
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if p.bound == 0 || p.seals != k.seals.Load() || p.lowered != k.lowered || r.cfg.Opened.Sealed() || r.quarantined() != "" {
+	if p.bound == 0 || p.seals != k.seals.Load() || p.lowered != k.lowered || n.cfg.Opened.Sealed() || n.quarantined() != "" {
 		return
 	}
 	if old := k.now.Load(); old == nil || p.sent > old.sent {
@@ -86,12 +86,12 @@ func (r *Replica) renew(p polled) {
 
 // ownBound is the bound that this node reports: 0 while it is sealed. Then it does not know the one in force, serves nothing, and
 // takes no lease from its polls, so that nobody waits for it.
-func (r *Replica) ownBound() time.Duration {
-	if r.cfg.Opened.Sealed() {
+func (n *Node) ownBound() time.Duration {
+	if n.cfg.Opened.Sealed() {
 		return 0
 	}
-	bound := r.cfg.Bound()
-	if r.cfg.Opened.Sealed() { // meanwhile
+	bound := n.cfg.Bound()
+	if n.cfg.Opened.Sealed() { // meanwhile
 		return 0
 	}
 	return bound
@@ -115,66 +115,66 @@ func (k *leaseKeeper) report(bound time.Duration) (lowered uint64) {
 }
 
 // dropLease ends the lease, and those that polls under way would give.
-func (r *Replica) dropLease() {
-	r.lease.mu.Lock()
-	defer r.lease.mu.Unlock()
-	r.lease.seals.Add(1)
-	r.lease.now.Store(nil)
+func (n *Node) dropLease() {
+	n.lease.mu.Lock()
+	defer n.lease.mu.Unlock()
+	n.lease.seals.Add(1)
+	n.lease.now.Store(nil)
 }
 
 // keepLease polls the leader all the time, more often while there is no lease.
-func (r *Replica) keepLease() {
+func (n *Node) keepLease() {
 	var seen condition
 	for {
 		interval := minPoll
-		p, err := r.polls.Ask(r.ctx)
+		p, err := n.polls.Ask(n.ctx)
 		if err == nil {
-			err = r.settlePoll(p)
+			err = n.settlePoll(p)
 		}
-		if err == nil && r.Lease() == nil || r.cfg.Opened.Sealed() {
-			interval = min(max(r.cfg.Bound()/10, minPoll), maxPoll, r.timing.Contact/4)
+		if err == nil && n.Lease() == nil || n.cfg.Opened.Sealed() {
+			interval = min(max(n.cfg.Bound()/10, minPoll), maxPoll, n.timing.Contact/4)
 		}
-		r.look(&seen)
+		n.look(&seen)
 		select {
 		case <-tick.Next(interval):
-		case <-r.lease.wanted:
-		case <-r.ctx.Done():
+		case <-n.lease.wanted:
+		case <-n.ctx.Done():
 			return
 		}
 	}
 }
 
 // Unsealed has the node ask for its lease now, and not at its next poll.
-func (r *Replica) Unsealed() {
+func (n *Node) Unsealed() {
 	select {
-	case r.lease.wanted <- struct{}{}:
+	case n.lease.wanted <- struct{}{}:
 	default:
 	}
 }
 
 // settlePoll waits until what a poll returned is shown here, then notes it.
-func (r *Replica) settlePoll(p polled) error {
-	ctx, cancel := context.WithTimeout(r.ctx, r.timing.Confirm)
+func (n *Node) settlePoll(p polled) error {
+	ctx, cancel := context.WithTimeout(n.ctx, n.timing.Confirm)
 	defer cancel()
-	if err := r.fsm.Wait(ctx, p.Index); err != nil {
+	if err := n.fsm.Wait(ctx, p.Index); err != nil {
 		return err
 	}
-	r.lease.fresh.Store(int64(p.sent))
-	if r.id.unjudged.Swap(false) {
-		r.transport.Recheck()
+	n.lease.fresh.Store(int64(p.sent))
+	if n.id.unjudged.Swap(false) {
+		n.transport.Recheck()
 	}
-	r.raft.CatchUp(ctx, p.Last, p.sent)
-	if err := r.waitView(ctx, p.Index); err != nil {
+	n.raft.CatchUp(ctx, p.Last, p.sent)
+	if err := n.waitView(ctx, p.Index); err != nil {
 		return err
 	}
-	r.renew(p)
+	n.renew(p)
 	return nil
 }
 
 // fresh reports whether this node's state is recent enough to refuse others on its word.
-func (r *Replica) fresh() bool {
-	sent := r.lease.fresh.Load()
-	return sent != 0 && r.clock.Boot()-time.Duration(sent) < r.timing.Contact
+func (n *Node) fresh() bool {
+	sent := n.lease.fresh.Load()
+	return sent != 0 && n.clock.Boot()-time.Duration(sent) < n.timing.Contact
 }
 
 // leaseOf is the lease that a report's poll may give.

@@ -64,34 +64,34 @@ func held(v *fsm.View) (held bool, revision uint64) {
 }
 
 // levelsSeen says how the cluster stands by the records, and by what the leadership heard of the members; nil: by the records alone.
-func (r *Replica) levelsSeen(g *leadership) Levels {
-	v := r.fsm.View()
+func (n *Node) levelsSeen(g *leadership) Levels {
+	v := n.fsm.View()
 	s := Levels{Level: v.Level(), Index: v.Index()}
 	s.Held, _ = held(v)
-	if s.Level >= r.id.cfg.Level {
+	if s.Level >= n.id.cfg.Level {
 		return s
 	}
 	s.Next = s.Level + 1
 	var why []string
 	since := int64(0)
-	for _, m := range r.raft.Servers() {
+	for _, m := range n.raft.Servers() {
 		name := string(m.Address)
-		n, _, known := membership.Find(v, name)
+		record, _, known := membership.Find(v, name)
 		switch {
-		case !known || n.NodeID != string(m.ID):
+		case !known || record.NodeID != string(m.ID):
 			why = append(why, name+" has not said yet which release it runs")
-		case n.FeatureLevel < s.Next:
-			why = append(why, fmt.Sprintf("%s runs %s", name, level.Release(n.Version, n.FeatureLevel)))
-		case g != nil && !r.inContact(g, string(m.ID)):
+		case record.FeatureLevel < s.Next:
+			why = append(why, fmt.Sprintf("%s runs %s", name, level.Release(record.Version, record.FeatureLevel)))
+		case g != nil && !n.inContact(g, string(m.ID)):
 			why = append(why, name+" is not heard of")
 		default:
-			since = max(since, r.knownSince(v, n))
+			since = max(since, n.knownSince(v, record))
 			continue
 		}
 		s.Waiting = append(s.Waiting, name)
 	}
 	if len(why) == 0 && !s.Held {
-		s.Due = since + r.timing.Soak.Milliseconds()
+		s.Due = since + n.timing.Soak.Milliseconds()
 	}
 	switch {
 	case len(why) > 0:
@@ -99,40 +99,40 @@ func (r *Replica) levelsSeen(g *leadership) Levels {
 	case s.Held:
 		s.Reason = "an operator holds it, so that every node can return to the release before"
 	default:
-		s.Reason = fmt.Sprintf("it is taken once every node has run a release that knows it for %v", r.timing.Soak)
+		s.Reason = fmt.Sprintf("it is taken once every node has run a release that knows it for %v", n.timing.Soak)
 	}
 	return s
 }
 
 // knownSince is the log time, in ms, since which a node has run releases of its present level: its record is written when that changes.
-func (r *Replica) knownSince(v *fsm.View, n membership.Node) int64 {
-	rec, _ := v.Get(fsm.KindNode, fsm.ID(n.Name))
+func (n *Node) knownSince(v *fsm.View, record membership.Node) int64 {
+	rec, _ := v.Get(fsm.KindNode, fsm.ID(record.Name))
 	return rec.Stamp
 }
 
 // Levels says how the cluster stands between two releases, as the leader knows it; without one, or with one of an earlier
 // release, by what stands in the records.
-func (r *Replica) Levels(ctx context.Context) Levels {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Confirm)
+func (n *Node) Levels(ctx context.Context) Levels {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	if leader := r.raft.LeaderName(); r.leadership.Load() == nil && leader != "" && leader != r.name {
-		s, err := callLeader[Levels](ctx, r, leader, methodLevels, levelsRequest{})
-		if err == nil && (s.Next != 0 || s.Level >= r.id.cfg.Level) { // An earlier release knows no next level.
+	if leader := n.raft.LeaderName(); n.leadership.Load() == nil && leader != "" && leader != n.name {
+		s, err := callLeader[Levels](ctx, n, leader, methodLevels, levelsRequest{})
+		if err == nil && (s.Next != 0 || s.Level >= n.id.cfg.Level) { // An earlier release knows no next level.
 			return s
 		}
 	}
-	return r.LevelsSeen()
+	return n.LevelsSeen()
 }
 
 // LevelsSeen is Levels from memory: of the other members this node knows what they last said of themselves, unless it leads.
-func (r *Replica) LevelsSeen() Levels { return r.levelsSeen(r.leadership.Load()) }
+func (n *Node) LevelsSeen() Levels { return n.levelsSeen(n.leadership.Load()) }
 
 // HoldLevel keeps the cluster from taking the next level by itself, or lets it. It returns the index of the change.
-func (r *Replica) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
+func (n *Node) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
 	for {
-		v := r.fsm.View()
+		v := n.fsm.View()
 		now, revision := held(v)
 		if now == hold {
 			return v.Index(), nil
@@ -141,35 +141,35 @@ func (r *Replica) HoldLevel(ctx context.Context, hold bool) (uint64, error) {
 		if hold {
 			event = "level.held"
 		}
-		t := &fsm.Txn{Event: event, Based: r.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindNode, ID: holdingID, Revision: revision}},
+		t := &fsm.Txn{Event: event, Based: n.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindNode, ID: holdingID, Revision: revision}},
 			Writes: []fsm.Write{{Kind: fsm.KindNode, ID: holdingID, Revision: v.NextRevision(fsm.KindNode, holdingID), Body: rpc.Encode(holding{holdingSchema, hold})}}}
 		rand.Read(t.ID[:])
-		outcome, err := r.propose(ctx, t, true)
+		outcome, err := n.propose(ctx, t, true)
 		if err != nil {
 			return 0, err
 		}
 		if outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return outcome.Index, nil
 		}
-		if err := r.fsm.Wait(ctx, outcome.Index); err != nil { // another was first
-			return 0, r.contextError(rpc.KindOutcomeUnknown, "this node has not caught up with the leader")
+		if err := n.fsm.Wait(ctx, outcome.Index); err != nil { // another was first
+			return 0, n.contextError(rpc.KindOutcomeUnknown, "this node has not caught up with the leader")
 		}
 	}
 }
 
 // TakeLevel takes the next level now, held or not, and those after it that every member knows. It is refused while a member runs
 // an earlier release or does not answer. The index is one at which this node has the level.
-func (r *Replica) TakeLevel(ctx context.Context) (index uint64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*r.timing.Propose)
+func (n *Node) TakeLevel(ctx context.Context) (index uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*n.timing.Propose)
 	defer cancel()
-	if s := r.levelsSeen(nil); len(s.Waiting) > 0 { // the leader may be of them, and not know what is asked
+	if s := n.levelsSeen(nil); len(s.Waiting) > 0 { // the leader may be of them, and not know what is asked
 		return 0, errInTheWay(s.Next, s.Reason)
 	}
-	s, err := changeAtLeader(ctx, r, methodLevels, levelsRequest{Take: true}, r.serveLevels)
+	s, err := changeAtLeader(ctx, n, methodLevels, levelsRequest{Take: true}, n.serveLevels)
 	if err != nil {
 		return 0, err
 	}
-	if err := r.waitView(ctx, s.Index); err != nil {
+	if err := n.waitView(ctx, s.Index); err != nil {
 		return 0, rpc.Errorf(rpc.KindOutcomeUnknown, "level %d is taken, but this node has not heard of it yet", s.Level)
 	}
 	return s.Index, nil
@@ -182,99 +182,99 @@ func errInTheWay(next uint32, why string) *rpc.Error {
 // SettleLevel waits, before a cluster gets its keys, until it has taken the newest level that all its members know: a new cluster begins
 // there. The members have the contact time to say what they know, from when there is a leader. Without one it fails, since a cluster that
 // forms a moment later would get its keys at the first level.
-func (r *Replica) SettleLevel(ctx context.Context) error {
-	for end, led := r.clock.Boot()+r.timing.Propose, false; ; {
-		if v := r.fsm.View(); v.Level() >= r.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
+func (n *Node) SettleLevel(ctx context.Context) error {
+	for end, led := n.clock.Boot()+n.timing.Propose, false; ; {
+		if v := n.fsm.View(); v.Level() >= n.id.cfg.Level || len(level.Behind(v, v.Level()+1)) > 0 {
 			return nil
 		}
-		if !led && r.raft.LeaderName() != "" {
-			end, led = r.clock.Boot()+max(r.timing.Contact, r.timing.Propose), true
+		if !led && n.raft.LeaderName() != "" {
+			end, led = n.clock.Boot()+max(n.timing.Contact, n.timing.Propose), true
 		}
-		over := r.clock.Boot() > end
-		if over && r.raft.LeaderName() != "" && led {
+		over := n.clock.Boot() > end
+		if over && n.raft.LeaderName() != "" && led {
 			return nil // a member is away
 		}
 		if over || !transport.Pause(ctx, rpc.RetryGap) {
-			return r.noLeader()
+			return n.noLeader()
 		}
 	}
 }
 
-func (r *Replica) serveLevels(ctx context.Context, q levelsRequest) (Levels, error) {
-	g, err := r.leading()
+func (n *Node) serveLevels(ctx context.Context, q levelsRequest) (Levels, error) {
+	g, err := n.leading()
 	if err != nil {
 		return Levels{}, err
 	}
-	if !q.Take || r.fsm.View().Level() >= r.id.cfg.Level {
-		return r.levelsSeen(g), nil
+	if !q.Take || n.fsm.View().Level() >= n.id.cfg.Level {
+		return n.levelsSeen(g), nil
 	}
-	for r.fsm.View().Level() < r.id.cfg.Level {
-		if err := r.takeLevel(ctx, g, true); err != nil {
+	for n.fsm.View().Level() < n.id.cfg.Level {
+		if err := n.takeLevel(ctx, g, true); err != nil {
 			return Levels{}, err
 		}
 	}
-	if _, err := r.HoldLevel(ctx, false); err != nil { // who asks for it holds it no longer
+	if _, err := n.HoldLevel(ctx, false); err != nil { // who asks for it holds it no longer
 		return Levels{}, err
 	}
-	return r.levelsSeen(g), nil
+	return n.levelsSeen(g), nil
 }
 
 // raise takes the next level when it is time: no member is in the way, nobody holds it, and all of them have run their release for
 // the soak time. A cluster that has no keys yet has nothing to return to.
-func (r *Replica) raise(g *leadership) {
-	v := r.fsm.View()
-	if v.Level() >= r.id.cfg.Level || r.refusesProposals() != nil {
+func (n *Node) raise(g *leadership) {
+	v := n.fsm.View()
+	if v.Level() >= n.id.cfg.Level || n.refusesProposals() != nil {
 		return
 	}
-	s := r.levelsSeen(g)
+	s := n.levelsSeen(g)
 	fresh := v.Count(fsm.KindSealConfig) == 0
-	if len(s.Waiting) > 0 || s.Held || !fresh && !r.Due(s.Due) || !g.raising.CompareAndSwap(false, true) {
+	if len(s.Waiting) > 0 || s.Held || !fresh && !n.Due(s.Due) || !g.raising.CompareAndSwap(false, true) {
 		return
 	}
-	r.tasks.Go(func() {
+	n.tasks.Go(func() {
 		defer g.raising.Store(false)
-		if err := r.takeLevel(g.ctx, g, false); err != nil && g.ctx.Err() == nil {
-			r.log.Warn("the next level was not taken", "error", err)
-			transport.Pause(g.ctx, r.timing.Contact)
+		if err := n.takeLevel(g.ctx, g, false); err != nil && g.ctx.Err() == nil {
+			n.log.Warn("the next level was not taken", "error", err)
+			transport.Pause(g.ctx, n.timing.Contact)
 		}
 	})
 }
 
 // takeLevel takes the next level, once every member has said just now that it knows it; one that is held only when an operator asked.
 // Nobody joins or comes back with an earlier release meanwhile.
-func (r *Replica) takeLevel(ctx context.Context, g *leadership, asked bool) error {
+func (n *Node) takeLevel(ctx context.Context, g *leadership, asked bool) error {
 	if err := g.entry.Acquire(ctx, everyEntry); err != nil {
-		return r.contextError(rpc.KindNoQuorum, "nodes are joining; try again")
+		return n.contextError(rpc.KindNoQuorum, "nodes are joining; try again")
 	}
 	defer g.entry.Release(everyEntry)
-	v := r.fsm.View()
+	v := n.fsm.View()
 	if held, _ := held(v); held && !asked {
 		return nil
 	}
 	next := v.Level() + 1
-	r.id.taking.Store(next)
-	defer r.id.taking.Store(0)
-	if why := r.callRoll(ctx, v, next); why != "" {
+	n.id.taking.Store(next)
+	defer n.id.taking.Store(0)
+	if why := n.callRoll(ctx, v, next); why != "" {
 		return errInTheWay(next, why)
 	}
-	outcome, err := r.propose(ctx, r.levelTxn(v, next), true)
+	outcome, err := n.propose(ctx, n.levelTxn(v, next), true)
 	switch {
 	case err != nil:
 		return err
 	case outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated:
 		return rpc.Errorf(rpc.KindNotLeader, "the membership changed meanwhile, or the level was held: %s", outcome.Detail)
 	}
-	r.log.Info("the cluster has taken a level", "level", next)
-	r.tell(Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
+	n.log.Info("the cluster has taken a level", "level", next)
+	n.tell(Event{Name: EventLevelTaken, Reason: fmt.Sprintf("level %d", next)})
 	return nil
 }
 
 // levelTxn returns a transaction that takes a level, provided the members and the level hold are unchanged since v.
-func (r *Replica) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
-	t := &fsm.Txn{Event: "level.taken", Based: r.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindLevel, ID: fsm.LevelID(next)}},
+func (n *Node) levelTxn(v *fsm.View, next uint32) *fsm.Txn {
+	t := &fsm.Txn{Event: "level.taken", Based: n.LogNow(), Guards: []fsm.Guard{{Kind: fsm.KindLevel, ID: fsm.LevelID(next)}},
 		Writes: []fsm.Write{{Kind: fsm.KindLevel, ID: fsm.LevelID(next), Revision: v.NextRevision(fsm.KindLevel, fsm.LevelID(next)), Body: []byte{0}}}}
 	ids := []fsm.ID{holdingID}
-	for _, m := range r.raft.Servers() {
+	for _, m := range n.raft.Servers() {
 		ids = append(ids, fsm.ID(m.Address))
 	}
 	for _, id := range ids {
@@ -300,19 +300,19 @@ func (i *Identity) outdated(name, version string, knows uint32) error {
 }
 
 // callRoll asks every member which level it knows, and says who does not know this one.
-func (r *Replica) callRoll(ctx context.Context, v *fsm.View, next uint32) string {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Confirm)
+func (n *Node) callRoll(ctx context.Context, v *fsm.View, next uint32) string {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	members := r.raft.Servers()
+	members := n.raft.Servers()
 	why := make([]string, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		if string(m.ID) == r.nodeID {
+		if string(m.ID) == n.nodeID {
 			continue
 		}
 		wg.Go(func() {
 			name := string(m.Address)
-			answer, err := rpc.Call[levelAnswer](ctx, r.transport, name, methodLevel, empty{})
+			answer, err := rpc.Call[levelAnswer](ctx, n.transport, name, methodLevel, empty{})
 			n, _, _ := membership.Find(v, name)
 			switch {
 			case rpc.UnknownMethod(err) || err == nil && answer.Level < next:
@@ -333,9 +333,9 @@ func (r *Replica) callRoll(ctx context.Context, v *fsm.View, next uint32) string
 }
 
 // registerLevels connects the handlers.
-func (r *Replica) registerLevels() {
-	rpc.Handle(r.transport, methodLevel, members(r, func(context.Context, empty) (levelAnswer, error) {
-		return levelAnswer{NodeID: r.nodeID, Level: r.id.cfg.Level}, nil
+func (n *Node) registerLevels() {
+	rpc.Handle(n.transport, methodLevel, members(n, func(context.Context, empty) (levelAnswer, error) {
+		return levelAnswer{NodeID: n.nodeID, Level: n.id.cfg.Level}, nil
 	}))
-	rpc.Handle(r.transport, methodLevels, members(r, r.serveLevels))
+	rpc.Handle(n.transport, methodLevels, members(n, n.serveLevels))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/rpc"
 )
 
-var ordersThatTakeAVote = map[string]func(r *Replica, name string) (uint64, error){
-	"remove": func(r *Replica, name string) (uint64, error) { return r.Remove(context.Background(), name) },
-	"demote": func(r *Replica, name string) (uint64, error) { return r.SetVote(context.Background(), name, false) },
+var ordersThatTakeAVote = map[string]func(r *Node, name string) (uint64, error){
+	"remove": func(r *Node, name string) (uint64, error) { return r.Remove(context.Background(), name) },
+	"demote": func(r *Node, name string) (uint64, error) { return r.SetVote(context.Background(), name, false) },
 }
 
 // threeVoters runs f on a settled cluster whose leader has fresh reports of both followers.

@@ -37,47 +37,47 @@ type Member struct {
 
 // Members lists the members by name, asking the leader; without one, what is known here, with only
 // this node called healthy.
-func (r *Replica) Members(ctx context.Context) ([]Member, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Confirm)
+func (n *Node) Members(ctx context.Context) ([]Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	members, err := atLeader(ctx, r, methodMembers, empty{}, r.serveMembers)
+	members, err := atLeader(ctx, n, methodMembers, empty{}, n.serveMembers)
 	if err != nil {
-		return r.membersSeen(nil), nil
+		return n.membersSeen(nil), nil
 	}
 	return members, nil
 }
 
-func (r *Replica) serveMembers(context.Context, empty) ([]Member, error) {
-	g, err := r.leading()
+func (n *Node) serveMembers(context.Context, empty) ([]Member, error) {
+	g, err := n.leading()
 	if err != nil {
 		return nil, err
 	}
-	return r.membersSeen(g), nil
+	return n.membersSeen(g), nil
 }
 
 // membersSeen lists the members as the leader sees them, or as this node does if g is nil.
-func (r *Replica) membersSeen(g *leadership) []Member {
-	records := membership.All(r.fsm.View())
-	leader := r.raft.LeaderName()
-	now := r.clock.Boot()
+func (n *Node) membersSeen(g *leadership) []Member {
+	records := membership.All(n.fsm.View())
+	leader := n.raft.LeaderName()
+	now := n.clock.Boot()
 	var all []Member
-	for _, s := range r.raft.Servers() {
-		n := records[string(s.Address)]
+	for _, s := range n.raft.Servers() {
+		record := records[string(s.Address)]
 		m := Member{
-			ID: string(s.ID), Name: string(s.Address), APIAddr: n.APIAddr, PeerAddr: n.PeerAddr, Version: n.Version,
-			FeatureLevel: n.FeatureLevel, Voter: s.Suffrage == raft.Voter, Leader: string(s.Address) == leader,
-			Demoted: n.Demoted, Replica: n.Replica,
+			ID: string(s.ID), Name: string(s.Address), APIAddr: record.APIAddr, PeerAddr: record.PeerAddr, Version: record.Version,
+			FeatureLevel: record.FeatureLevel, Voter: s.Suffrage == raft.Voter, Leader: string(s.Address) == leader,
+			Demoted: record.Demoted, Replica: record.Replica,
 		}
 		switch {
-		case m.ID == r.nodeID:
-			m.Sealed, m.Trouble, m.Applied = r.cfg.Opened.Sealed(), r.illness(), r.fsm.View().Index()
+		case m.ID == n.nodeID:
+			m.Sealed, m.Trouble, m.Applied = n.cfg.Opened.Sealed(), n.unhealthyReason(), n.fsm.View().Index()
 			m.Healthy = m.Trouble == ""
 		case g != nil:
 			m.Trouble = "it is not heard of"
 			g.mu.Lock()
 			if c := g.members[m.ID]; c != nil {
 				m.Sealed, m.Applied = c.report.Sealed, c.report.Applied
-				if now-c.last <= r.timing.Contact {
+				if now-c.last <= n.timing.Contact {
 					m.Healthy, m.Trouble = c.report.Trouble == "", c.report.Trouble
 				}
 			}
@@ -91,8 +91,8 @@ func (r *Replica) membersSeen(g *leadership) []Member {
 
 // join, on the leader, takes the node in that next says it is; for a member it notes what changed. Everything in it can be done again when it stopped halfway: the record comes first, and
 // tend brings Raft's configuration in line with the records.
-func (r *Replica) join(ctx context.Context, applicant membership.Node) error {
-	g, err := r.leading()
+func (n *Node) join(ctx context.Context, applicant membership.Node) error {
+	g, err := n.leading()
 	if err != nil {
 		return err
 	}
@@ -100,21 +100,21 @@ func (r *Replica) join(ctx context.Context, applicant membership.Node) error {
 		return rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", applicant.Name)
 	}
 	if err := g.entry.Acquire(ctx, 1); err != nil {
-		return r.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
+		return n.contextError(rpc.KindNoQuorum, "the cluster is taking a level; try again")
 	}
 	defer g.entry.Release(1)
-	if !r.placed(g)[applicant.Name] {
+	if !n.placed(g)[applicant.Name] {
 		if err := g.newcomer.Acquire(ctx, 1); err != nil {
-			return r.contextError(rpc.KindNoQuorum, "other nodes are joining; try again")
+			return n.contextError(rpc.KindNoQuorum, "other nodes are joining; try again")
 		}
 		defer g.newcomer.Release(1)
 	}
-	if err := r.id.outdated(applicant.Name, applicant.Version, applicant.FeatureLevel); err != nil { // its connection may be older than the level
+	if err := n.id.outdated(applicant.Name, applicant.Version, applicant.FeatureLevel); err != nil { // its connection may be older than the level
 		return err
 	}
-	v := r.fsm.View()
-	old, revision, known := r.member(v, applicant.Name)
-	next, err := r.admission(g, old, known, applicant, r.LogNow())
+	v := n.fsm.View()
+	old, revision, known := n.member(v, applicant.Name)
+	next, err := n.admission(g, old, known, applicant, n.LogNow())
 	if err != nil {
 		return err
 	}
@@ -123,37 +123,37 @@ func (r *Replica) join(ctx context.Context, applicant membership.Node) error {
 		if revision == 0 || old.NodeID != next.NodeID || old.Removed {
 			event = "node.joined"
 		}
-		if _, err := r.write(ctx, v, next, revision, event); err != nil {
+		if _, err := n.write(ctx, v, next, revision, event); err != nil {
 			return err
 		}
-		r.log.Info("node record written", "node", next.Name, "id", next.NodeID, "event", event)
+		n.log.Info("node record written", "node", next.Name, "id", next.NodeID, "event", event)
 		switch {
 		case event != "node.joined":
 		case old.NodeID != "" && old.NodeID != next.NodeID:
-			r.tell(Event{Name: EventReplaced, Member: next.Name})
+			n.tell(Event{Name: EventReplaced, Member: next.Name})
 		default:
-			r.tell(Event{Name: EventJoined, Member: next.Name})
+			n.tell(Event{Name: EventJoined, Member: next.Name})
 		}
 	}
-	return r.enlist(ctx, g, next)
+	return n.enlist(ctx, g, next)
 }
 
 // admission decides over an applicant: the record it gets, or why it is refused.
 // now dates the end of the one it replaces: log time that stands still while nothing is written would
 // make a lease of that one look long over.
-func (r *Replica) admission(g *leadership, old membership.Node, known bool, next membership.Node, now int64) (membership.Node, error) {
-	v := r.fsm.View()
+func (n *Node) admission(g *leadership, old membership.Node, known bool, next membership.Node, now int64) (membership.Node, error) {
+	v := n.fsm.View()
 	if err := membership.Barred(v, next.Name, next.KeyHash); err != nil {
 		return membership.Node{}, err
 	}
-	if !known && !r.id.expected(next.Name) {
+	if !known && !n.id.expected(next.Name) {
 		return membership.Node{}, rpc.Errorf(rpc.KindRefused, "node %s is not expected; 'lockstep operator allow %s' lets it join", next.Name, next.Name)
 	}
 	if err := membership.Admit(v, old, next.NodeID, next.KeyHash); err != nil {
 		return membership.Node{}, err
 	}
-	if placed := r.placed(g); !placed[next.Name] && len(placed) >= MaxMembers {
-		return membership.Node{}, r.errFull(next.Name, placed)
+	if placed := n.placed(g); !placed[next.Name] && len(placed) >= MaxMembers {
+		return membership.Node{}, n.errFull(next.Name, placed)
 	}
 	if next.Replica && !level.Taken(v, level.Replicas) { // a leader of release 1 would give it a vote
 		if old.NodeID == "" || old.Removed {
@@ -162,7 +162,7 @@ func (r *Replica) admission(g *leadership, old membership.Node, known bool, next
 		next.Replica = false // a member stays what it is until then; the level waits for the rest of its record
 	}
 	if old.NodeID != "" && old.NodeID != next.NodeID {
-		if !old.Removed && r.inContact(g, old.NodeID) {
+		if !old.Removed && n.inContact(g, old.NodeID) {
 			return membership.Node{}, rpc.Errorf(rpc.KindRefused, "another incarnation of node %s is alive; two nodes must not share a name", next.Name)
 		}
 		old.Retire(now)
@@ -179,8 +179,8 @@ const (
 )
 
 // errFull refuses one member too many. It names a record that holds a place without being listed as a member, as after a recovery.
-func (r *Replica) errFull(name string, placed map[string]bool) error {
-	for _, s := range r.raft.Servers() {
+func (n *Node) errFull(name string, placed map[string]bool) error {
+	for _, s := range n.raft.Servers() {
 		delete(placed, string(s.Address))
 	}
 	spare := "a replica that is no longer needed"
@@ -191,12 +191,12 @@ func (r *Replica) errFull(name string, placed map[string]bool) error {
 }
 
 // placed returns the names that count towards MaxMembers. A record keeps a member's place while Raft has no incarnation of it.
-func (r *Replica) placed(g *leadership) map[string]bool {
+func (n *Node) placed(g *leadership) map[string]bool {
 	names := map[string]bool{}
-	for _, s := range r.raft.Servers() {
+	for _, s := range n.raft.Servers() {
 		names[string(s.Address)] = true
 	}
-	for name, n := range g.roster.All(r.fsm.View()) {
+	for name, n := range g.roster.All(n.fsm.View()) {
 		if n.NodeID != "" && !n.Removed {
 			names[name] = true
 		}
@@ -206,11 +206,11 @@ func (r *Replica) placed(g *leadership) map[string]bool {
 
 // member returns the record of a name, or what Raft's configuration says of a voter of the first
 // hour that has none yet.
-func (r *Replica) member(v *fsm.View, name string) (n membership.Node, revision uint64, known bool) {
-	if n, revision, known = membership.Find(v, name); known {
-		return n, revision, true
+func (n *Node) member(v *fsm.View, name string) (record membership.Node, revision uint64, known bool) {
+	if record, revision, known = membership.Find(v, name); known {
+		return record, revision, true
 	}
-	for _, s := range r.raft.Servers() {
+	for _, s := range n.raft.Servers() {
 		if string(s.Address) == name {
 			return membership.Node{Schema: 1, Name: name, NodeID: string(s.ID)}, revision, true
 		}
@@ -220,71 +220,71 @@ func (r *Replica) member(v *fsm.View, name string) (n membership.Node, revision 
 
 // inContact reports whether a member was heard of lately, or could not have been: a new leader
 // waits the contact time before it calls anyone dead.
-func (r *Replica) inContact(g *leadership, id string) bool {
-	if id == r.nodeID {
+func (n *Node) inContact(g *leadership, id string) bool {
+	if id == n.nodeID {
 		return true
 	}
-	now := r.clock.Boot()
+	now := n.clock.Boot()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	last := g.since
 	if c := g.members[id]; c != nil {
 		last = c.last
 	}
-	return now-last <= r.timing.Contact
+	return now-last <= n.timing.Contact
 }
 
 // write replaces a node record.
-func (r *Replica) write(ctx context.Context, v *fsm.View, n membership.Node, revision uint64, event string) (uint64, error) {
-	outcome, err := r.propose(ctx, membership.Replace(v, n, revision, event, r.LogNow()), true)
+func (n *Node) write(ctx context.Context, v *fsm.View, record membership.Node, revision uint64, event string) (uint64, error) {
+	outcome, err := n.propose(ctx, membership.Replace(v, record, revision, event, n.LogNow()), true)
 	switch {
 	case err != nil:
 		return 0, err
 	case outcome.Status != fsm.Applied && outcome.Status != fsm.Repeated:
-		return 0, rpc.Errorf(rpc.KindNotLeader, "the record of node %s was changed by another: %s", n.Name, outcome.Detail)
+		return 0, rpc.Errorf(rpc.KindNotLeader, "the record of node %s was changed by another: %s", record.Name, outcome.Detail)
 	}
 	return outcome.Index, nil
 }
 
 // enlist makes Raft's configuration fit one record: whoever else has the name goes, the incarnation
 // in the record comes in as a non-voter.
-func (r *Replica) enlist(ctx context.Context, g *leadership, n membership.Node) error {
-	base, err := r.amend(ctx, g, n)
+func (n *Node) enlist(ctx context.Context, g *leadership, record membership.Node) error {
+	base, err := n.amend(ctx, g, record)
 	if err != nil {
 		return err
 	}
-	for _, s := range r.raft.Servers() {
-		if string(s.ID) == n.NodeID {
+	for _, s := range n.raft.Servers() {
+		if string(s.ID) == record.NodeID {
 			return nil
 		}
 	}
-	if len(r.raft.Servers()) >= maxServers { // from base on Raft sees to it that nobody else comes in
-		return r.errFull(n.Name, nil)
+	if len(n.raft.Servers()) >= maxServers { // from base on Raft sees to it that nobody else comes in
+		return n.errFull(record.Name, nil)
 	}
-	err = await(ctx, r.raft.AddNonvoter(raft.ServerID(n.NodeID), raft.ServerAddress(n.Name), base, r.timing.Propose))
+	err = await(ctx, n.raft.AddNonvoter(raft.ServerID(record.NodeID), raft.ServerAddress(record.Name), base, n.timing.Propose))
 	return raftError(err)
 }
 
 // amend takes out of Raft's configuration what does not fit one record. The configuration it leaves
 // is the one at base, or a later one.
-func (r *Replica) amend(ctx context.Context, g *leadership, n membership.Node) (base uint64, err error) {
+func (n *Node) amend(ctx context.Context, g *leadership, record membership.Node) (base uint64, err error) {
 	for {
-		base = r.raft.Configured()
-		changes := plan(r.raft.Servers(), map[string]membership.Node{n.Name: n})
+		base = n.raft.Configured()
+		changes := plan(n.raft.Servers(), map[string]membership.Node{record.Name: record})
 		if len(changes) == 0 {
 			return base, nil
 		}
-		if err := r.change(ctx, g, base, changes[0]); err != nil {
+		if err := n.change(ctx, g, base, changes[0]); err != nil {
 			return 0, err
 		}
 	}
 }
 
 // deed is what a change does to a server.
-type deed int
+type action int
 
 const (
-	promote deed = iota
+	promote action = iota
 	demote
 	remove
 )
@@ -292,7 +292,7 @@ const (
 // change is a step of Raft's configuration.
 type change struct {
 	server raft.Server
-	deed   deed
+	deed   action
 }
 
 // plan compares Raft's configuration with the records: removed names and incarnations that are not
@@ -313,33 +313,33 @@ func plan(servers []raft.Server, records map[string]membership.Node) (changes []
 
 // change takes a step that was decided on the configuration at index base. base is read before that
 // configuration is: when it has changed meanwhile, Raft refuses the step.
-func (r *Replica) change(ctx context.Context, g *leadership, base uint64, c change) error {
-	if err := r.keepsMajority(ctx, g, c); err != nil {
+func (n *Node) change(ctx context.Context, g *leadership, base uint64, c change) error {
+	if err := n.keepsMajority(ctx, g, c); err != nil {
 		return err
 	}
 	if c.deed == promote {
-		r.log.Info("a member becomes a voter", "node", c.server.Address, "id", c.server.ID)
-		err := raftError(await(ctx, r.raft.AddVoter(c.server.ID, c.server.Address, base, r.timing.Propose)))
+		n.log.Info("a member becomes a voter", "node", c.server.Address, "id", c.server.ID)
+		err := raftError(await(ctx, n.raft.AddVoter(c.server.ID, c.server.Address, base, n.timing.Propose)))
 		if err == nil {
-			r.tell(Event{Name: EventPromoted, Member: string(c.server.Address)})
+			n.tell(Event{Name: EventPromoted, Member: string(c.server.Address)})
 		}
 		return err
 	}
-	if string(c.server.ID) == r.nodeID { // a leader does not remove itself: its successor does
-		return r.yield(ctx, "this node was removed or demoted")
+	if string(c.server.ID) == n.nodeID { // a leader does not remove itself: its successor does
+		return n.yield(ctx, "this node was removed or demoted")
 	}
 	if c.deed == demote {
-		r.log.Info("a member loses its vote", "node", c.server.Address, "id", c.server.ID)
-		err := raftError(await(ctx, r.raft.DemoteVoter(c.server.ID, base, r.timing.Propose)))
+		n.log.Info("a member loses its vote", "node", c.server.Address, "id", c.server.ID)
+		err := raftError(await(ctx, n.raft.DemoteVoter(c.server.ID, base, n.timing.Propose)))
 		if err == nil {
-			r.tell(Event{Name: EventDemoted, Member: string(c.server.Address)})
+			n.tell(Event{Name: EventDemoted, Member: string(c.server.Address)})
 		}
 		return err
 	}
-	r.log.Info("a member is removed", "node", c.server.Address, "id", c.server.ID)
-	err := raftError(await(ctx, r.raft.RemoveServer(c.server.ID, base, r.timing.Propose)))
+	n.log.Info("a member is removed", "node", c.server.Address, "id", c.server.ID)
+	err := raftError(await(ctx, n.raft.RemoveServer(c.server.ID, base, n.timing.Propose)))
 	if err == nil {
-		r.tell(Event{Name: EventExpelled, Member: string(c.server.Address)})
+		n.tell(Event{Name: EventExpelled, Member: string(c.server.Address)})
 	}
 	return err
 }
@@ -358,41 +358,41 @@ func raftError(err error) error {
 
 // tend brings Raft's configuration in line with the records and promotes who is stable, one step at
 // a time.
-func (r *Replica) tend(g *leadership) {
-	base := r.raft.Configured()
-	changes := r.steps(g)
-	if len(changes) == 0 || r.refusesProposals() != nil || !g.tending.CompareAndSwap(false, true) {
+func (n *Node) reconcile(g *leadership) {
+	base := n.raft.Configured()
+	changes := n.steps(g)
+	if len(changes) == 0 || n.refusesProposals() != nil || !g.tending.CompareAndSwap(false, true) {
 		return
 	}
-	r.tasks.Go(func() {
+	n.tasks.Go(func() {
 		defer g.tending.Store(false)
-		if err := r.change(g.ctx, g, base, changes[0]); err != nil && g.ctx.Err() == nil {
-			r.log.Warn("changing the membership failed", "node", changes[0].server.Address, "error", err)
+		if err := n.change(g.ctx, g, base, changes[0]); err != nil && g.ctx.Err() == nil {
+			n.log.Warn("changing the membership failed", "node", changes[0].server.Address, "error", err)
 		}
 	})
 }
 
 // steps lists what is to be done and can be done now.
-func (r *Replica) steps(g *leadership) []change {
-	removals := slices.DeleteFunc(plan(r.raft.Servers(), g.roster.All(r.fsm.View())), func(c change) bool {
-		return !r.looksSparable(g, c.server)
+func (n *Node) steps(g *leadership) []change {
+	removals := slices.DeleteFunc(plan(n.raft.Servers(), g.roster.All(n.fsm.View())), func(c change) bool {
+		return !n.looksSparable(g, c.server)
 	})
-	return append(removals, r.promotions(g)...)
+	return append(removals, n.promotions(g)...)
 }
 
 const promotionLag = 1000 // commands that a non-voter may be behind when it is promoted
 
 // promotions lists the non-voters that have been in contact for the stable time and have caught up.
-func (r *Replica) promotions(g *leadership) (changes []change) {
-	now, applied, records := r.clock.Boot(), r.fsm.View().Index(), g.roster.All(r.fsm.View())
+func (n *Node) promotions(g *leadership) (changes []change) {
+	now, applied, records := n.clock.Boot(), n.fsm.View().Index(), g.roster.All(n.fsm.View())
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, s := range r.raft.Servers() {
+	for _, s := range n.raft.Servers() {
 		c := g.members[string(s.ID)]
-		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Voteless() || c == nil || c.report.Trouble != "" || now-c.last > r.timing.Contact {
+		if s.Suffrage != raft.Nonvoter || records[string(s.Address)].Voteless() || c == nil || c.report.Trouble != "" || now-c.last > n.timing.Contact {
 			continue
 		}
-		if now-c.since >= r.timing.Stable && c.report.Applied+promotionLag >= applied {
+		if now-c.since >= n.timing.Stable && c.report.Applied+promotionLag >= applied {
 			changes = append(changes, change{server: s})
 		}
 	}
@@ -401,32 +401,32 @@ func (r *Replica) promotions(g *leadership) (changes []change) {
 
 // Allow lets the node called name join, although it is not expected, was removed or has another
 // certificate key than before. The keys of removed nodes stay refused.
-func (r *Replica) Allow(ctx context.Context, name string) (index uint64, err error) {
-	return r.askAdmin(ctx, adminRequest{Name: name})
+func (n *Node) Allow(ctx context.Context, name string) (index uint64, err error) {
+	return n.askAdmin(ctx, adminRequest{Name: name})
 }
 
 // AllowKey is Allow for a node whose certificate has the key of one that was removed. key is its Fingerprint.
-func (r *Replica) AllowKey(ctx context.Context, name, key string) (index uint64, err error) {
+func (n *Node) AllowKey(ctx context.Context, name, key string) (index uint64, err error) {
 	hash, err := membership.ParseFingerprint(key)
 	if err != nil {
 		return 0, err
 	}
-	if err := r.allowKey(ctx, hash); err != nil {
+	if err := n.allowKey(ctx, hash); err != nil {
 		return 0, err
 	}
-	return r.Allow(ctx, name)
+	return n.Allow(ctx, name)
 }
 
-func (r *Replica) allowKey(ctx context.Context, hash []byte) error {
+func (n *Node) allowKey(ctx context.Context, hash []byte) error {
 	for {
-		if err := r.Confirm(ctx); err != nil {
+		if err := n.Confirm(ctx); err != nil {
 			return err
 		}
-		t, err := membership.AllowKey(r.fsm.View(), hash, r.LogNow())
+		t, err := membership.AllowKey(n.fsm.View(), hash, n.LogNow())
 		if t == nil || err != nil {
 			return err
 		}
-		outcome, err := r.propose(ctx, t, true)
+		outcome, err := n.propose(ctx, t, true)
 		if err != nil || outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return err
 		}
@@ -434,21 +434,21 @@ func (r *Replica) allowKey(ctx context.Context, hash []byte) error {
 }
 
 // Remove removes the member called name; it stays out until allowed.
-func (r *Replica) Remove(ctx context.Context, name string) (index uint64, err error) {
-	return r.askAdmin(ctx, adminRequest{Name: name, Remove: true})
+func (n *Node) Remove(ctx context.Context, name string) (index uint64, err error) {
+	return n.askAdmin(ctx, adminRequest{Name: name, Remove: true})
 }
 
-func (r *Replica) askAdmin(ctx context.Context, q adminRequest) (uint64, error) {
-	index, err := changeAtLeader(ctx, r, methodAdmin, q, r.admin)
-	if q.Remove && q.Name == r.name && rpc.WasRemoved(err) {
-		return r.fsm.View().Index(), nil // the answer did not reach this node any more: it is out
+func (n *Node) askAdmin(ctx context.Context, q adminRequest) (uint64, error) {
+	index, err := changeAtLeader(ctx, n, methodAdmin, q, n.admin)
+	if q.Remove && q.Name == n.name && rpc.WasRemoved(err) {
+		return n.fsm.View().Index(), nil // the answer did not reach this node any more: it is out
 	}
 	return index, err
 }
 
 // admin does Allow and Remove on the leader.
-func (r *Replica) admin(ctx context.Context, q adminRequest) (uint64, error) {
-	g, err := r.leading()
+func (n *Node) admin(ctx context.Context, q adminRequest) (uint64, error) {
+	g, err := n.leading()
 	if err != nil {
 		return 0, err
 	}
@@ -456,55 +456,55 @@ func (r *Replica) admin(ctx context.Context, q adminRequest) (uint64, error) {
 		return 0, rpc.Errorf(rpc.KindInvalid, "%q is not a valid node name", q.Name)
 	}
 	if q.Remove {
-		return r.removeMember(ctx, g, q.Name)
+		return n.removeMember(ctx, g, q.Name)
 	}
-	v := r.fsm.View()
-	n, revision, _ := r.member(v, q.Name)
-	if n.Allowed {
+	v := n.fsm.View()
+	record, revision, _ := n.member(v, q.Name)
+	if record.Allowed {
 		return v.Index(), nil
 	}
-	n.Allowed = true
-	index, err := r.write(ctx, v, n, revision, "node.allowed")
+	record.Allowed = true
+	index, err := n.write(ctx, v, record, revision, "node.allowed")
 	if err == nil {
-		r.tell(Event{Name: EventAllowed, Member: n.Name})
+		n.tell(Event{Name: EventAllowed, Member: record.Name})
 	}
 	return index, err
 }
 
 // removeMember does Remove on the leader.
-func (r *Replica) removeMember(ctx context.Context, g *leadership, name string) (uint64, error) {
-	end, err := r.beginShrink(ctx, g)
+func (n *Node) removeMember(ctx context.Context, g *leadership, name string) (uint64, error) {
+	end, err := n.beginShrink(ctx, g)
 	if err != nil {
 		return 0, err
 	}
 	defer end()
-	v := r.fsm.View()
-	n, revision, known := r.member(v, name)
+	v := n.fsm.View()
+	record, revision, known := n.member(v, name)
 	if !known {
 		return 0, errNoMember(name)
 	}
 	index := v.Index()
-	if !n.Removed || n.Allowed {
-		if err := r.mayLoseVote(ctx, g, name, "this node is being removed"); err != nil {
+	if !record.Removed || record.Allowed {
+		if err := n.mayLoseVote(ctx, g, name, "this node is being removed"); err != nil {
 			return 0, err
 		}
-		n.Removed, n.Allowed, n.Demoted = true, false, false
-		if index, err = r.write(ctx, v, n, revision, "node.removed"); err != nil {
+		record.Removed, record.Allowed, record.Demoted = true, false, false
+		if index, err = n.write(ctx, v, record, revision, "node.removed"); err != nil {
 			return 0, err
 		}
 	}
-	r.finishShrink(ctx, g, name)
+	n.finishShrink(ctx, g, name)
 	return index, nil
 }
 
 // watchMembers has the transport ask Check again about its streams whenever a node record changed. Those that Check cannot judge, for want
 // of a fresh view, are left to the next poll. It sees, too, when this node was removed.
-func (r *Replica) watchMembers() {
+func (n *Node) watchMembers() {
 	var seen uint64
-	for tick.Wait(r.ctx, r.timing.Join) {
-		v, removed := r.fsm.View(), r.Removed()
+	for tick.Wait(n.ctx, n.timing.Join) {
+		v, removed := n.fsm.View(), n.Removed()
 		if removed != nil {
-			r.leave(removed.Error())
+			n.leave(removed.Error())
 		}
 		var revisions uint64 // their sum: a later change may have a revision that is not the highest
 		v.Ascend(fsm.KindNode, "", func(_ fsm.ID, rec fsm.Record) bool {
@@ -513,10 +513,10 @@ func (r *Replica) watchMembers() {
 		})
 		if revisions != seen {
 			seen = revisions
-			r.transport.Recheck()
+			n.transport.Recheck()
 		}
 		if removed == nil { // else it is sealed again whenever somebody unseals it
-			_ = r.fsm.Wait(r.ctx, v.Index()+1)
+			_ = n.fsm.Wait(n.ctx, v.Index()+1)
 		}
 	}
 }

@@ -143,7 +143,7 @@ func TestRemovedNameStaysOutUntilAllowed(t *testing.T) {
 	if _, err := f.r.Remove(context.Background(), f.name); err != nil {
 		t.Fatal(err)
 	}
-	c.until("the removed node knows", func() bool { return f.r.outcast.Load() != nil || f.r.Lease() != nil })
+	c.until("the removed node knows", func() bool { return f.r.rejectedReason.Load() != nil || f.r.Lease() != nil })
 	// Empty or not, it stays out.
 	f.stop()
 	f.wipe()

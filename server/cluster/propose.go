@@ -15,61 +15,61 @@ import (
 // Propose replicates t and returns what became of it once this node has opened the result. It looks
 // for a leader for Timing.Propose, and from the moment on that an attempt may have been logged for as
 // long again for the outcome. The error is an *rpc.Error, or a *kms.Error for what needs a level that is not taken.
-func (r *Replica) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
-	return r.propose(ctx, t, false)
+func (n *Node) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
+	return n.propose(ctx, t, false)
 }
 
-func (r *Replica) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
-	outcome, err := r.proposer.Propose(ctx, t, inner)
+func (n *Node) propose(ctx context.Context, t *fsm.Txn, inner bool) (fsm.Outcome, error) {
+	outcome, err := n.proposer.Propose(ctx, t, inner)
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Propose)
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Propose)
 	defer cancel()
 	if outcome.Status == fsm.Stale { // a node that was just started learns the log's time in a moment; callers decide again at once
 		transport.Pause(ctx, rpc.RetryGap)
 	}
-	if err := r.waitView(ctx, outcome.Index); err != nil {
+	if err := n.waitView(ctx, outcome.Index); err != nil {
 		return outcome, rpc.Errorf(rpc.KindOutcomeUnknown, "the change was decided at index %d, which this node has not reached", outcome.Index)
 	}
 	if outcome.Status == fsm.Repeated && outcome.Refs == nil { // the leader does not send what this node knows by now
-		first, _ := r.fsm.View().Txn(t.ID, t.Request)
+		first, _ := n.fsm.View().Txn(t.ID, t.Request)
 		outcome.Refs = first.Refs
 	}
 	return outcome, nil
 }
 
 // refusesProposals says why this node takes no proposals now.
-func (r *Replica) refusesProposals() error {
+func (n *Node) refusesProposals() error {
 	switch {
-	case r.ctx.Err() != nil:
+	case n.ctx.Err() != nil:
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
-	case r.quarantined() != "":
-		return rpc.Errorf(rpc.KindQuarantined, "%s", r.quarantined())
-	case r.diskTrouble() != "":
-		return rpc.Errorf(rpc.KindDisk, "this node takes no changes: %s", r.diskTrouble())
+	case n.quarantined() != "":
+		return rpc.Errorf(rpc.KindQuarantined, "%s", n.quarantined())
+	case n.diskTrouble() != "":
+		return rpc.Errorf(rpc.KindDisk, "this node takes no changes: %s", n.diskTrouble())
 	}
 	return nil
 }
 
-func (r *Replica) proposerConfig() propose.Config {
+func (n *Node) proposerConfig() propose.Config {
 	return propose.Config{
-		Name: r.name, FSM: r.fsm, Boot: r.clock.Boot, Timeout: r.timing.Propose, Refuses: r.refusesProposals, Log: r.enqueue,
+		Name: n.name, FSM: n.fsm, Boot: n.clock.Boot, Timeout: n.timing.Propose, Refuses: n.refusesProposals, Log: n.enqueue,
 		Split: func() error {
-			if r.split.Load() {
+			if n.split.Load() {
 				return rpc.Errorf(rpc.KindSplit, "%s", splitReason)
 			}
 			return nil
 		},
 		Leads: func() func() int64 {
-			if g := r.leadership.Load(); g != nil {
-				return func() int64 { return r.stamp(g) }
+			if g := n.leadership.Load(); g != nil {
+				return func() int64 { return n.stamp(g) }
 			}
 			return nil
 		},
-		Leader: func() string { return r.raft.LeaderName() },
+		Leader: func() string { return n.raft.LeaderName() },
 		Forward: func(ctx context.Context, leader string, txns [][]byte) ([]propose.Result, error) {
-			return callLeader[[]propose.Result](ctx, r, leader, methodPropose, txns)
+			return callLeader[[]propose.Result](ctx, n, leader, methodPropose, txns)
 		},
 	}
 }
@@ -77,16 +77,16 @@ func (r *Replica) proposerConfig() propose.Config {
 const enqueueLimit = 500 * time.Millisecond // for Raft to take an entry; it does not while it writes
 
 // enqueue gives an entry to Raft.
-func (r *Replica) enqueue(entry []byte) raft.ApplyFuture {
-	return r.raft.ApplyLog(raft.Log{Data: entry}, enqueueLimit)
+func (n *Node) enqueue(entry []byte) raft.ApplyFuture {
+	return n.raft.ApplyLog(raft.Log{Data: entry}, enqueueLimit)
 }
 
 // apply logs one command that is no transaction. Only the leader's own duties use it.
-func (r *Replica) apply(ctx context.Context, command []byte) (any, error) {
-	if err := r.refusesProposals(); err != nil {
+func (n *Node) apply(ctx context.Context, command []byte) (any, error) {
+	if err := n.refusesProposals(); err != nil {
 		return nil, err
 	}
-	future := r.enqueue(command)
+	future := n.enqueue(command)
 	if err := await(ctx, future); err != nil {
 		return nil, err
 	}

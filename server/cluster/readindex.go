@@ -16,40 +16,40 @@ import (
 //
 // raft.VerifyLeader is not used: it counts the answer to a heartbeat that was sent before the call,
 // and the answers of non-voters.
-func (r *Replica) round(ctx context.Context) (uint64, error) {
-	g, err := r.leading()
+func (n *Node) round(ctx context.Context) (uint64, error) {
+	g, err := n.leading()
 	if err != nil {
 		return 0, err
 	}
-	index, err := r.raft.CommandIndex()
+	index, err := n.raft.CommandIndex()
 	if err != nil {
 		return 0, err
 	}
-	return index, r.verify(g)
+	return index, n.verify(g)
 }
 
 // verify returns nil when a majority of the voters said, after the call, that they have seen no term
 // after g's. Any later leader was then elected after the call, and what it commits comes after too.
-func (r *Replica) verify(g *leadership) error {
-	r.noteOwnClock(g)
-	voters := r.raft.Voters()
+func (n *Node) verify(g *leadership) error {
+	n.noteOwnClock(g)
+	voters := n.raft.Voters()
 	answers := make(chan bool, len(voters))
 	votes, isVoter := 0, false
 	for _, s := range voters {
-		if string(s.ID) == r.nodeID {
+		if string(s.ID) == n.nodeID {
 			isVoter = true
 			votes++
 			continue
 		}
-		go func() { answers <- r.asksTerm(g, s) }()
+		go func() { answers <- n.asksTerm(g, s) }()
 	}
 	if !isVoter {
-		return rpc.Errorf(rpc.KindNotLeader, "node %s is no voter", r.name)
+		return rpc.Errorf(rpc.KindNotLeader, "node %s is no voter", n.name)
 	}
 	need := len(voters)/2 + 1
 	for open := len(voters) - 1; votes < need; open-- {
 		if open == 0 {
-			return rpc.Errorf(rpc.KindNotLeader, "node %s has no majority behind it", r.name)
+			return rpc.Errorf(rpc.KindNotLeader, "node %s has no majority behind it", n.name)
 		}
 		select {
 		case yes := <-answers:
@@ -57,25 +57,25 @@ func (r *Replica) verify(g *leadership) error {
 				votes++
 			}
 		case <-g.ctx.Done():
-			return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", r.name)
+			return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
 		}
 	}
-	if !r.stillLeads(g) {
-		return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", r.name)
+	if !n.stillLeads(g) {
+		return rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
 	}
 	return nil
 }
 
 // asksTerm asks one voter, and keeps the clock that it tells.
-func (r *Replica) asksTerm(g *leadership, s raft.Server) bool {
-	ctx, cancel := context.WithTimeout(g.ctx, r.timing.ElectionTimeout)
+func (n *Node) asksTerm(g *leadership, s raft.Server) bool {
+	ctx, cancel := context.WithTimeout(g.ctx, n.timing.ElectionTimeout)
 	defer cancel()
-	sent := r.clock.Boot()
-	answer, err := rpc.Call[termAnswer](ctx, r.transport, string(s.Address), methodTerm, empty{})
+	sent := n.clock.Boot()
+	answer, err := rpc.Call[termAnswer](ctx, n.transport, string(s.Address), methodTerm, empty{})
 	if err != nil || answer.NodeID != string(s.ID) {
 		return false
 	}
-	r.noteClock(g, answer.NodeID, answer.Wall, (sent+r.clock.Boot())/2)
+	n.noteClock(g, answer.NodeID, answer.Wall, (sent+n.clock.Boot())/2)
 	return answer.Term <= g.term
 }
 
@@ -90,85 +90,85 @@ type polled struct {
 }
 
 // poll asks the leader for a read index and tells it how this node is.
-func (r *Replica) poll(ctx context.Context) (polled, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Confirm)
+func (n *Node) poll(ctx context.Context) (polled, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	p := polled{sent: r.clock.Boot(), seals: r.lease.seals.Load()}
-	q := r.report()
+	p := polled{sent: n.clock.Boot(), seals: n.lease.seals.Load()}
+	q := n.report()
 	q.Sent = int64(p.sent)
 	p.bound = leaseOf(q)
-	p.lowered = r.lease.report(p.bound)
+	p.lowered = n.lease.report(p.bound)
 	var err error
-	if r.leadership.Load() != nil {
-		p.pollAnswer, err = r.servePoll(ctx, transport.Peer{Hello: r.id.Hello()}, q)
-	} else if leader := r.raft.LeaderName(); leader != "" && leader != r.name {
-		p.pollAnswer, err = callLeader[pollAnswer](ctx, r, leader, methodPoll, q)
+	if n.leadership.Load() != nil {
+		p.pollAnswer, err = n.servePoll(ctx, transport.Peer{Hello: n.id.Hello()}, q)
+	} else if leader := n.raft.LeaderName(); leader != "" && leader != n.name {
+		p.pollAnswer, err = callLeader[pollAnswer](ctx, n, leader, methodPoll, q)
 	} else {
-		err = r.noLeader()
+		err = n.noLeader()
 	}
 	if err != nil {
-		return polled{}, r.heedRefusal(err)
+		return polled{}, n.heedRefusal(err)
 	}
-	r.outcast.Store(nil)
-	r.timeline.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sent + r.clock.Boot()) / 2})
-	r.heed(q, p.Verdict)
+	n.rejectedReason.Store(nil)
+	n.timeline.Store(&logtime.Sample{Wall: p.Median, Boot: (p.sent + n.clock.Boot()) / 2})
+	n.heed(q, p.Verdict)
 	return p, nil
 }
 
 // servePoll answers a member. The report is noted first: a lease that the answer gives is then never
 // longer than what the leader waits for.
-func (r *Replica) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (pollAnswer, error) {
-	g, err := r.leading()
+func (n *Node) servePoll(ctx context.Context, p transport.Peer, q pollRequest) (pollAnswer, error) {
+	g, err := n.leading()
 	if err != nil {
 		return pollAnswer{}, err
 	}
-	if !r.IsMember(p) {
-		return pollAnswer{}, r.noMember(p)
+	if !n.IsMember(p) {
+		return pollAnswer{}, n.noMember(p)
 	}
-	now := r.clock.Boot()
+	now := n.clock.Boot()
 	if !q.Sealed { // which knows the default only, and takes no longer lease than the bound that it then opens
-		r.longBound.note(leaseOf(q), now)
+		n.longBound.note(leaseOf(q), now)
 	}
-	g.note(p.NodeID, q, now, r.timing.Contact)
-	last := r.raft.LastIndex()
-	index, err := r.rounds.Ask(ctx)
+	g.note(p.NodeID, q, now, n.timing.Contact)
+	last := n.raft.LastIndex()
+	index, err := n.rounds.Ask(ctx)
 	if err != nil {
 		return pollAnswer{}, err
 	}
-	return pollAnswer{Index: index, Median: r.median(g), Verdict: r.verdict(g, p.NodeID, q), Last: last}, nil
+	return pollAnswer{Index: index, Median: n.median(g), Verdict: n.verdict(g, p.NodeID, q), Last: last}, nil
 }
 
 const maxWaiters = 4096 // of Confirm
 
 // Confirm returns nil once this node has opened everything that was acknowledged anywhere before
 // the call; otherwise, within Timing.Confirm, KindCannotConfirm.
-func (r *Replica) Confirm(ctx context.Context) error {
-	if err := r.Sound(); err != nil {
+func (n *Node) Confirm(ctx context.Context) error {
+	if err := n.Sound(); err != nil {
 		return err
 	}
-	if r.waiters.Add(1) > maxWaiters {
-		r.waiters.Add(-1)
-		r.overflow.Add(1)
+	if n.waiters.Add(1) > maxWaiters {
+		n.waiters.Add(-1)
+		n.overflow.Add(1)
 		return rpc.Errorf(rpc.KindCannotConfirm, "too many requests wait for a confirmation")
 	}
-	defer r.waiters.Add(-1)
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Confirm)
+	defer n.waiters.Add(-1)
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Confirm)
 	defer cancel()
-	last := error(r.noLeader())
+	last := error(n.noLeader())
 	for {
-		p, err := r.polls.Ask(ctx)
+		p, err := n.polls.Ask(ctx)
 		if err == nil {
-			if err = r.waitView(ctx, p.Index); err == nil {
-				r.renew(p)
+			if err = n.waitView(ctx, p.Index); err == nil {
+				n.renew(p)
 				return nil
 			}
-			return r.contextError(rpc.KindCannotConfirm, "this node has not caught up with the leader")
+			return n.contextError(rpc.KindCannotConfirm, "this node has not caught up with the leader")
 		}
 		if !errIsContext(err) {
 			last = err
 		}
 		if !transport.Pause(ctx, rpc.RetryGap) {
-			return r.contextError(rpc.KindCannotConfirm, "the leader did not confirm that this node is up to date: %v", last)
+			return n.contextError(rpc.KindCannotConfirm, "the leader did not confirm that this node is up to date: %v", last)
 		}
 	}
 }

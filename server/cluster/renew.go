@@ -23,46 +23,46 @@ type offer struct {
 // take still until no member refuses that key; 0: the node may show it, and says so to Renewed.
 //
 // Only a node that has polled the leader within the contact time refuses keys. So once that time is over, every node that could refuse the new key has the record.
-func (r *Replica) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, err error) {
-	o := r.offered.Load()
-	if o == nil || o.key != key || !bytes.Equal(membership.Offered(r.fsm.View(), r.name), key[:]) {
-		if err := r.writeOffer(ctx, key[:]); err != nil {
+func (n *Node) OfferKey(ctx context.Context, key [32]byte) (wait time.Duration, err error) {
+	o := n.offered.Load()
+	if o == nil || o.key != key || !bytes.Equal(membership.Offered(n.fsm.View(), n.name), key[:]) {
+		if err := n.writeOffer(ctx, key[:]); err != nil {
 			return 0, err
 		}
-		o = &offer{key, r.clock.Boot()}
-		r.offered.Store(o)
+		o = &offer{key, n.clock.Boot()}
+		n.offered.Store(o)
 	}
-	return max(0, o.since+r.timing.Contact+drift(r.timing.Contact)-r.clock.Boot()), nil
+	return max(0, o.since+n.timing.Contact+drift(n.timing.Contact)-n.clock.Boot()), nil
 }
 
 // Renewed notes that this node shows the certificate whose key it has offered.
-func (r *Replica) Renewed(key [32]byte) { r.id.Renewed(key) }
+func (n *Node) Renewed(key [32]byte) { n.id.Renewed(key) }
 
-func (r *Replica) writeOffer(ctx context.Context, key []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.Propose)
+func (n *Node) writeOffer(ctx context.Context, key []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, n.timing.Propose)
 	defer cancel()
 	for {
-		if err := r.Confirm(ctx); err != nil {
+		if err := n.Confirm(ctx); err != nil {
 			return err
 		}
-		v := r.fsm.View()
-		n, _, _ := membership.Find(v, r.name)
+		v := n.fsm.View()
+		record, _, _ := membership.Find(v, n.name)
 		switch {
-		case bytes.Equal(membership.Offered(v, r.name), key):
+		case bytes.Equal(membership.Offered(v, n.name), key):
 			return nil
-		case !n.Same(r.id.record()): // the leader notes it soon
+		case !record.Same(n.id.record()): // the leader notes it soon
 			if !transport.Pause(ctx, rpc.RetryGap) {
 				return rpc.Errorf(rpc.KindCannotConfirm, "the leader has not noted yet how this node is now")
 			}
 			continue
 		}
-		if err := membership.Barred(v, r.name, key); err != nil {
+		if err := membership.Barred(v, n.name, key); err != nil {
 			return err
 		}
 		if err := knowOffers(v); err != nil {
 			return err
 		}
-		outcome, err := r.propose(ctx, membership.Offer(v, r.name, key, r.LogNow()), true)
+		outcome, err := n.propose(ctx, membership.Offer(v, n.name, key, n.LogNow()), true)
 		if err != nil || outcome.Status == fsm.Applied || outcome.Status == fsm.Repeated {
 			return err
 		}

@@ -41,7 +41,7 @@ func TestReplicaServesWithoutAVote(t *testing.T) {
 	n.put("through the replica")
 	_, err := n.r.SetVote(t.Context(), n.name, true)
 	wantKind(t, err, rpc.KindRefused)
-	_, err = n.r.Lead(t.Context(), n.name)
+	_, err = n.r.TransferLeadership(t.Context(), n.name)
 	wantKind(t, err, rpc.KindRefused)
 	for _, replica := range []bool{false, true} {
 		n.stop()
@@ -61,7 +61,7 @@ func TestReplicasWaitForTheirLevel(t *testing.T) {
 	}
 	late.start()
 	c.until("it is told why it waits", func() bool {
-		why := late.r.seeking.Load()
+		why := late.r.joinStatus.Load()
 		return why != nil && strings.Contains(*why, "replicas need level 2")
 	})
 	old.stop()

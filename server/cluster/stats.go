@@ -30,39 +30,39 @@ type Stats struct {
 }
 
 // Stats says what this node counts. It answers at once, from memory.
-func (r *Replica) Stats() Stats {
-	raw := r.raft.Stats()
+func (n *Node) Stats() Stats {
+	raw := n.raft.Stats()
 	number := func(name string) uint64 {
 		n, _ := strconv.ParseUint(raw[name], 10, 64) // Raft writes what it says as text
 		return n
 	}
 	s := Stats{
-		State: raw["state"], Term: number("term"), LeaderChanges: r.raft.LeaderChanges(), LastContact: -1,
+		State: raw["state"], Term: number("term"), LeaderChanges: n.raft.LeaderChanges(), LastContact: -1,
 		LastLog: number("last_log_index"), Commit: number("commit_index"), Applied: number("applied_index"),
 		LastSnapshot: number("last_snapshot_index"), FSMPending: int(number("fsm_pending")),
-		Healthy: -1, HealthyVoters: -1, Sealed: -1, Log: r.raft.LogStats(),
-		Queues: append(r.proposer.Queues(), propose.Queue{
-			Name: "confirmations", Depth: int(min(r.waiters.Load(), maxWaiters)), Limit: maxWaiters, Refused: r.overflow.Load(),
+		Healthy: -1, HealthyVoters: -1, Sealed: -1, Log: n.raft.LogStats(),
+		Queues: append(n.proposer.Queues(), propose.Queue{
+			Name: "confirmations", Depth: int(min(n.waiters.Load(), maxWaiters)), Limit: maxWaiters, Refused: n.overflow.Load(),
 		}),
 	}
-	if at := r.raft.LastContact(); s.State == raft.Leader.String() {
+	if at := n.raft.LastContact(); s.State == raft.Leader.String() {
 		s.LastContact = 0
 	} else if !at.IsZero() {
 		s.LastContact = time.Since(at)
 	}
-	r.countMembers(&s)
+	n.countMembers(&s)
 	return s
 }
 
 // Reach says how far back this node's log and snapshots go, in log time.
-func (r *Replica) Reach() (log, snapshots int64, err error) { return r.raft.Reach() }
+func (n *Node) Reach() (log, snapshots int64, err error) { return n.raft.Reach() }
 
-func (r *Replica) countMembers(s *Stats) {
-	g := r.leadership.Load()
+func (n *Node) countMembers(s *Stats) {
+	g := n.leadership.Load()
 	if g != nil {
 		s.Healthy, s.HealthyVoters, s.Sealed = 0, 0, 0
 	}
-	for _, m := range r.membersSeen(g) {
+	for _, m := range n.membersSeen(g) {
 		s.Members++
 		if m.Voter {
 			s.Voters++

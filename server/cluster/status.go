@@ -29,64 +29,64 @@ type Status struct {
 }
 
 // CatchingUp reports whether there is a leader, perhaps this node, whose log this node has not caught up with since its start.
-func (r *Replica) CatchingUp() bool {
-	return r.lease.fresh.Load() == 0 && r.raft.LeaderName() != "" && r.Sound() == nil
+func (n *Node) CatchingUp() bool {
+	return n.lease.fresh.Load() == 0 && n.raft.LeaderName() != "" && n.Sound() == nil
 }
 
 // Status says how this node is.
-func (r *Replica) Status() Status {
+func (n *Node) Status() Status {
 	s := Status{
-		Leader: r.leadership.Load() != nil, LeaderName: r.raft.LeaderName(), Term: r.raft.CurrentTerm(),
-		Applied: r.fsm.View().Index(), Opened: r.cfg.Opened.OpenedIndex(), Lag: -time.Second,
-		Quarantined: r.quarantined(), DiskTrouble: r.diskTrouble(), Split: r.split.Load(),
-		Member: r.raft.Has(r.nodeID) && r.outcast.Load() == nil, ClockOK: r.clockOK(),
+		Leader: n.leadership.Load() != nil, LeaderName: n.raft.LeaderName(), Term: n.raft.CurrentTerm(),
+		Applied: n.fsm.View().Index(), Opened: n.cfg.Opened.OpenedIndex(), Lag: -time.Second,
+		Quarantined: n.quarantined(), DiskTrouble: n.diskTrouble(), Split: n.split.Load(),
+		Member: n.raft.Has(n.nodeID) && n.rejectedReason.Load() == nil, ClockOK: n.clockOK(),
 	}
-	s.ClockOffset, _ = r.clockOffset()
-	s.Lease = r.leaseLeft()
-	if sent := r.lease.fresh.Load(); sent != 0 {
-		s.Lag = r.clock.Boot() - time.Duration(sent)
+	s.ClockOffset, _ = n.clockOffset()
+	s.Lease = n.leaseLeft()
+	if sent := n.lease.fresh.Load(); sent != 0 {
+		s.Lag = n.clock.Boot() - time.Duration(sent)
 	}
 	if s.DiskTrouble != "" { // it reaches nobody, whatever Raft's hung thread believes
 		s.Leader = false
 	}
-	if s.LeaderName == r.name && !s.Leader {
+	if s.LeaderName == n.name && !s.Leader {
 		s.LeaderName = ""
 	}
-	s.Advice = r.advice(s)
-	s.Reason = r.unwell(s)
+	s.Advice = n.advice(s)
+	s.Reason = n.unwell(s)
 	s.CanWrite = s.Member && s.LeaderName != "" && s.Quarantined == "" && s.DiskTrouble == "" && !s.Split
 	return s
 }
 
 // advice is what does not pass by itself: a place that was lost, data that others lack or that is lacking here.
-func (r *Replica) advice(s Status) string {
-	lacking, outcast := r.lacking.Load(), r.outcast.Load()
+func (n *Node) advice(s Status) string {
+	lacking, outcast := n.awaitedVoters.Load(), n.rejectedReason.Load()
 	switch {
 	case s.Quarantined != "":
 		return s.Quarantined
 	case s.Split:
 		return splitReason
-	case outcast != nil && r.raft.Doubt() != consensus.Sure: // those that refuse it are not away, and its list of voters may be old
+	case outcast != nil && n.raft.Doubt() != consensus.Sure: // those that refuse it are not away, and its list of voters may be old
 		return *outcast
 	case s.LeaderName == "" && lacking != nil && *lacking != "":
 		return *lacking
 	case outcast != nil:
 		return *outcast
-	case r.raft.Doubt() != consensus.Sure:
-		return r.raft.Doubt().String()
+	case n.raft.Doubt() != consensus.Sure:
+		return n.raft.Doubt().String()
 	}
 	return ""
 }
 
 // unwell picks the gravest thing to say.
-func (r *Replica) unwell(s Status) string {
+func (n *Node) unwell(s Status) string {
 	switch {
 	case s.DiskTrouble != "" && s.Quarantined == "" && !s.Split:
 		return s.DiskTrouble
 	case s.Advice != "":
 		return s.Advice
 	case !s.Member:
-		if why := r.seeking.Load(); why != nil {
+		if why := n.joinStatus.Load(); why != nil {
 			return "this node has no place in a cluster yet: " + *why
 		}
 		return "this node has no place in a cluster yet"
@@ -99,8 +99,8 @@ func (r *Replica) unwell(s Status) string {
 }
 
 // diskTrouble says why the log cannot be written, or "".
-func (r *Replica) diskTrouble() string {
-	if err := r.raft.Trouble(); err != nil {
+func (n *Node) diskTrouble() string {
+	if err := n.raft.Trouble(); err != nil {
 		return err.Error()
 	}
 	return ""

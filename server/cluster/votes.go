@@ -26,123 +26,123 @@ type leadRequest struct {
 }
 
 // SetVote gives the member called name a vote, which it has as soon as it has caught up, or takes it until it is given again.
-func (r *Replica) SetVote(ctx context.Context, name string, vote bool) (index uint64, err error) {
-	return changeAtLeader(ctx, r, methodVote, voteRequest{name, vote}, r.serveVote)
+func (n *Node) SetVote(ctx context.Context, name string, vote bool) (index uint64, err error) {
+	return changeAtLeader(ctx, n, methodVote, voteRequest{name, vote}, n.serveVote)
 }
 
-func (r *Replica) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
-	g, err := r.leading()
+func (n *Node) serveVote(ctx context.Context, q voteRequest) (uint64, error) {
+	g, err := n.leading()
 	if err != nil {
 		return 0, err
 	}
-	end, err := r.beginShrink(ctx, g)
+	end, err := n.beginShrink(ctx, g)
 	if err != nil {
 		return 0, err
 	}
 	defer end()
-	v := r.fsm.View()
-	n, revision, _ := r.member(v, q.Name)
-	_, ok := r.server(q.Name)
-	if !ok || n.Removed {
+	v := n.fsm.View()
+	record, revision, _ := n.member(v, q.Name)
+	_, ok := n.server(q.Name)
+	if !ok || record.Removed {
 		return 0, errNoMember(q.Name)
 	}
-	if n.Replica && q.Vote {
+	if record.Replica && q.Vote {
 		return 0, rpc.Errorf(rpc.KindRefused, "node %s is a replica: restart it without the setting replica to give it a vote", q.Name)
 	}
 	event := "node.promoted"
-	if !q.Vote && !n.Demoted {
+	if !q.Vote && !record.Demoted {
 		event = "node.demoted"
-		if err := r.mayLoseVote(ctx, g, q.Name, "this node is being demoted"); err != nil {
+		if err := n.mayLoseVote(ctx, g, q.Name, "this node is being demoted"); err != nil {
 			return 0, err
 		}
 	}
 	index := v.Index()
-	if n.Demoted == q.Vote {
-		n.Demoted = !q.Vote
-		if index, err = r.write(ctx, v, n, revision, event); err != nil {
+	if record.Demoted == q.Vote {
+		record.Demoted = !q.Vote
+		if index, err = n.write(ctx, v, record, revision, event); err != nil {
 			return 0, err
 		}
 	}
-	r.finishShrink(ctx, g, q.Name)
+	n.finishShrink(ctx, g, q.Name)
 	return index, nil
 }
 
 // Lead has the member called name lead, or with "" the fittest other one, and returns who leads then.
-func (r *Replica) Lead(ctx context.Context, name string) (leader string, err error) {
-	return changeAtLeader(ctx, r, methodLead, leadRequest{name, r.raft.LeaderName()}, r.serveLead)
+func (n *Node) TransferLeadership(ctx context.Context, name string) (leader string, err error) {
+	return changeAtLeader(ctx, n, methodLead, leadRequest{name, n.raft.LeaderName()}, n.serveLead)
 }
 
-func (r *Replica) serveLead(ctx context.Context, q leadRequest) (string, error) {
-	g, err := r.leading()
+func (n *Node) serveLead(ctx context.Context, q leadRequest) (string, error) {
+	g, err := n.leading()
 	if err != nil {
 		return "", err
 	}
-	if q.Name == r.name || q.Name == "" && q.From != "" && q.From != r.name { // as asked for, by an attempt whose answer was lost
-		return r.name, nil
+	if q.Name == n.name || q.Name == "" && q.From != "" && q.From != n.name { // as asked for, by an attempt whose answer was lost
+		return n.name, nil
 	}
-	to, err := r.fitSuccessor(g, q.Name)
-	for err != nil && r.clock.Boot()-g.since <= r.timing.Contact && g.ctx.Err() == nil && transport.Pause(ctx, rpc.RetryGap) {
-		to, err = r.fitSuccessor(g, q.Name) // not everybody had the time to be heard of in this leadership
+	to, err := n.fitSuccessor(g, q.Name)
+	for err != nil && n.clock.Boot()-g.since <= n.timing.Contact && g.ctx.Err() == nil && transport.Pause(ctx, rpc.RetryGap) {
+		to, err = n.fitSuccessor(g, q.Name) // not everybody had the time to be heard of in this leadership
 	}
 	if err != nil {
 		return "", err
 	}
-	r.log.Info("handing leadership over", "to", to.Address, "because", "an operator asks for it")
-	if err := r.raft.Transfer(ctx, to); err != nil {
+	n.log.Info("handing leadership over", "to", to.Address, "because", "an operator asks for it")
+	if err := n.raft.Transfer(ctx, to); err != nil {
 		return "", rpc.Errorf(rpc.KindNotLeader, "handing leadership over to node %s: %v", to.Address, err)
 	}
 	return string(to.Address), nil
 }
 
 // fitSuccessor returns who can lead next: the member called name, or with "" the fittest other one.
-func (r *Replica) fitSuccessor(g *leadership, name string) (raft.Server, error) {
+func (n *Node) fitSuccessor(g *leadership, name string) (raft.Server, error) {
 	if name == "" {
-		s, ok := r.successor(g, r.clock.Boot())
-		if !ok || r.unfitToLead(g, s) != "" {
+		s, ok := n.successor(g, n.clock.Boot())
+		if !ok || n.unfitToLead(g, s) != "" {
 			return s, rpc.Errorf(rpc.KindRefused, "no other node is fit to lead now")
 		}
 		return s, nil
 	}
-	s, ok := r.server(name)
+	s, ok := n.server(name)
 	if !ok {
 		return s, errNoMember(name)
 	}
-	if why := r.unfitToLead(g, s); why != "" {
+	if why := n.unfitToLead(g, s); why != "" {
 		return s, rpc.Errorf(rpc.KindRefused, "node %s cannot lead: %s", name, why)
 	}
 	return s, nil
 }
 
 // unfitToLead says why a member should not lead, or "".
-func (r *Replica) unfitToLead(g *leadership, s raft.Server) string {
+func (n *Node) unfitToLead(g *leadership, s raft.Server) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := g.members[string(s.ID)]
 	switch {
 	case s.Suffrage != raft.Voter:
 		return "it has no vote"
-	case c == nil || r.clock.Boot()-c.last > r.timing.Contact:
+	case c == nil || n.clock.Boot()-c.last > n.timing.Contact:
 		return "it is not heard of"
 	case c.report.Trouble != "":
 		return c.report.Trouble
-	case c.report.Sealed && !r.cfg.Opened.Sealed():
+	case c.report.Sealed && !n.cfg.Opened.Sealed():
 		return "it is sealed"
 	}
 	return ""
 }
 
 // yield hands leadership over, for the next leader to do what this one was asked for and cannot do to itself.
-func (r *Replica) yield(ctx context.Context, why string) error {
+func (n *Node) yield(ctx context.Context, why string) error {
 	select {
-	case <-r.handOver(why):
+	case <-n.handOver(why):
 	case <-ctx.Done():
 	}
-	return rpc.Errorf(rpc.KindNotLeader, "node %s hands leadership over first", r.name)
+	return rpc.Errorf(rpc.KindNotLeader, "node %s hands leadership over first", n.name)
 }
 
 // server returns the place that the node called name has in Raft's configuration.
-func (r *Replica) server(name string) (raft.Server, bool) {
-	for _, s := range r.raft.Servers() {
+func (n *Node) server(name string) (raft.Server, bool) {
+	for _, s := range n.raft.Servers() {
 		if string(s.Address) == name {
 			return s, true
 		}

@@ -71,10 +71,10 @@ func TestNeededVotesStay(t *testing.T) {
 
 // An order that gets no answer from the leader is not this node's fault, and may have been carried out.
 func TestOrdersWithoutAnAnswer(t *testing.T) {
-	for name, order := range map[string]func(context.Context, *Replica) error{
-		"vote":  func(ctx context.Context, r *Replica) error { _, err := r.SetVote(ctx, r.name, true); return err },
-		"lead":  func(ctx context.Context, r *Replica) error { _, err := r.Lead(ctx, ""); return err },
-		"level": func(ctx context.Context, r *Replica) error { _, err := r.TakeLevel(ctx); return err },
+	for name, order := range map[string]func(context.Context, *Node) error{
+		"vote":  func(ctx context.Context, r *Node) error { _, err := r.SetVote(ctx, r.name, true); return err },
+		"lead":  func(ctx context.Context, r *Node) error { _, err := r.TransferLeadership(ctx, ""); return err },
+		"level": func(ctx context.Context, r *Node) error { _, err := r.TakeLevel(ctx); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 1, 3, func(c *simCluster) {
@@ -97,12 +97,12 @@ func TestLeadershipIsTransferred(t *testing.T) {
 	named, third := c.others(first)[0], c.others(first)[1]
 	third.opened.sealed.Store(true)
 	c.until("the leader knows that one is sealed", func() bool { return memberOf(t, first, third.name).Sealed })
-	_, err := named.r.Lead(ctx, third.name)
+	_, err := named.r.TransferLeadership(ctx, third.name)
 	wantKind(t, err, rpc.KindRefused)
-	_, err = named.r.Lead(ctx, "nobody")
+	_, err = named.r.TransferLeadership(ctx, "nobody")
 	wantKind(t, err, rpc.KindNotFound)
 	for _, name := range []string{named.name, named.name, ""} {
-		leader, err := third.r.Lead(ctx, name)
+		leader, err := third.r.TransferLeadership(ctx, name)
 		if want := map[string]string{"": first.name, named.name: named.name}[name]; err != nil || leader != want {
 			t.Fatalf("%q: %q leads, %v", name, leader, err)
 		}

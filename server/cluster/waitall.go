@@ -15,23 +15,23 @@ import (
 
 // AwaitAll returns once every member has opened index, is sealed, or is past its last possible lease.
 // When ctx ends first it returns the names of the members still awaited, and no error.
-func (r *Replica) AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error) {
-	awaiting, err = atLeader(ctx, r, methodAwait, index, r.awaitAll)
+func (n *Node) AwaitAll(ctx context.Context, index uint64) (awaiting []string, err error) {
+	awaiting, err = atLeader(ctx, n, methodAwait, index, n.awaitAll)
 	switch {
 	case err == nil:
 		return awaiting, nil
-	case r.ctx.Err() != nil:
+	case n.ctx.Err() != nil:
 		return nil, rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	case ctx.Err() != nil, rpc.KindOf(err) == rpc.KindNoMember:
-		return r.everyone(index), nil // no leader said who: nobody but this node is known to be done
+		return n.everyone(index), nil // no leader said who: nobody but this node is known to be done
 	}
 	return nil, err
 }
 
 // everyone lists who would be awaited if nothing were known of the others.
-func (r *Replica) everyone(index uint64) (names []string) {
-	for _, s := range r.raft.Servers() {
-		if string(s.ID) != r.nodeID || !r.cfg.Opened.Sealed() && r.cfg.Opened.OpenedIndex() < index {
+func (n *Node) everyone(index uint64) (names []string) {
+	for _, s := range n.raft.Servers() {
+		if string(s.ID) != n.nodeID || !n.cfg.Opened.Sealed() && n.cfg.Opened.OpenedIndex() < index {
 			names = append(names, string(s.Address))
 		}
 	}
@@ -44,14 +44,14 @@ func sorted(names []string) []string {
 }
 
 // serveAwait answers a follower a little before its deadline, so that the names still reach it.
-func (r *Replica) serveAwait(ctx context.Context, index uint64) ([]string, error) {
+func (n *Node) serveAwait(ctx context.Context, index uint64) ([]string, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, left-min(left/5, 50*time.Millisecond))
 		defer cancel()
 	}
-	return r.awaitAll(ctx, index)
+	return n.awaitAll(ctx, index)
 }
 
 // holder is an incarnation that may still serve what it opened before.
@@ -63,25 +63,25 @@ type holder struct {
 
 // awaitAll is AwaitAll on the leader. Whatever leads later: a poll that is received after this call
 // began is answered with an index that is not below, so only leases given before it count.
-func (r *Replica) awaitAll(ctx context.Context, index uint64) ([]string, error) {
-	g, err := r.leading()
+func (n *Node) awaitAll(ctx context.Context, index uint64) ([]string, error) {
+	g, err := n.leading()
 	if err != nil {
 		return nil, err
 	}
-	if err := r.waitView(ctx, index); err != nil { // the bounds, too, come from what this node has opened
-		return r.everyone(index), nil
+	if err := n.waitView(ctx, index); err != nil { // the bounds, too, come from what this node has opened
+		return n.everyone(index), nil
 	}
-	if !r.stillLeads(g) {
-		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", r.name)
+	if !n.stillLeads(g) {
+		return nil, rpc.Errorf(rpc.KindNotLeader, "node %s no longer leads", n.name)
 	}
 	var (
 		wg       sync.WaitGroup
 		mu       sync.Mutex
 		awaiting []string // guarded by mu
 	)
-	for _, h := range r.holders(g) {
+	for _, h := range n.holders(g) {
 		wg.Go(func() {
-			if !r.outwait(ctx, h, index) {
+			if !n.outwait(ctx, h, index) {
 				mu.Lock()
 				awaiting = append(awaiting, h.name)
 				mu.Unlock()
@@ -89,7 +89,7 @@ func (r *Replica) awaitAll(ctx context.Context, index uint64) ([]string, error) 
 		})
 	}
 	wg.Wait()
-	if r.ctx.Err() != nil {
+	if n.ctx.Err() != nil {
 		return nil, rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	}
 	return sorted(awaiting), nil
@@ -97,8 +97,8 @@ func (r *Replica) awaitAll(ctx context.Context, index uint64) ([]string, error) 
 
 // holders lists the members, and the incarnations that were members within the longest lease.
 // Of a member that this leader has not heard of, it assumes a full lease from its own start.
-func (r *Replica) holders(g *leadership) (all []holder) {
-	bound := max(r.cfg.Longest(), r.longBound.note(r.ownBound(), r.clock.Boot()))
+func (n *Node) holders(g *leadership) (all []holder) {
+	bound := max(n.cfg.Longest(), n.longBound.note(n.ownBound(), n.clock.Boot()))
 	full := bound + drift(bound)
 	seen := map[string]bool{}
 	g.mu.Lock()
@@ -114,10 +114,10 @@ func (r *Replica) holders(g *leadership) (all []holder) {
 		}
 		all = append(all, h)
 	}
-	for _, s := range r.raft.Servers() {
+	for _, s := range n.raft.Servers() {
 		add(string(s.ID), string(s.Address), false)
 	}
-	v := r.fsm.View()
+	v := n.fsm.View()
 	recent := v.LogTime() - (full + time.Minute).Milliseconds()
 	for name, n := range membership.All(v) {
 		if rec, _ := v.Get(fsm.KindNode, fsm.ID(name)); n.Removed && rec.Stamp >= recent {
@@ -130,7 +130,7 @@ func (r *Replica) holders(g *leadership) (all []holder) {
 		}
 	}
 	for id, c := range g.members { // removed in this leadership, whatever the records say
-		if c.until > r.clock.Boot() {
+		if c.until > n.clock.Boot() {
 			add(id, "an earlier member", true)
 		}
 	}
@@ -138,17 +138,17 @@ func (r *Replica) holders(g *leadership) (all []holder) {
 }
 
 // outwait returns true when h has opened index, is sealed, or is past its lease; false when ctx ended.
-func (r *Replica) outwait(ctx context.Context, h holder, index uint64) bool {
+func (n *Node) outwait(ctx context.Context, h holder, index uint64) bool {
 	asked := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		if h.gone && r.saysFarewell(ctx, h) || !h.gone && r.asksOpened(ctx, h, index) {
+		if h.gone && n.saysFarewell(ctx, h) || !h.gone && n.asksOpened(ctx, h, index) {
 			close(asked)
 		}
 	}()
 	for {
-		left := h.until - r.clock.Boot()
+		left := h.until - n.clock.Boot()
 		if left <= 0 {
 			return true
 		}
@@ -166,14 +166,14 @@ func (r *Replica) outwait(ctx context.Context, h holder, index uint64) bool {
 }
 
 // asksOpened asks a member until it says that it has opened index or is sealed; false when ctx ended.
-func (r *Replica) asksOpened(ctx context.Context, h holder, index uint64) bool {
+func (n *Node) asksOpened(ctx context.Context, h holder, index uint64) bool {
 	for {
 		var answer openedAnswer
 		var err error
-		if h.id == r.nodeID {
-			answer, err = r.ownOpened(ctx, index)
+		if h.id == n.nodeID {
+			answer, err = n.ownOpened(ctx, index)
 		} else {
-			answer, err = rpc.Call[openedAnswer](ctx, r.transport, h.name, methodOpened, index)
+			answer, err = rpc.Call[openedAnswer](ctx, n.transport, h.name, methodOpened, index)
 		}
 		if err == nil && answer.NodeID == h.id {
 			return true
@@ -186,23 +186,23 @@ func (r *Replica) asksOpened(ctx context.Context, h holder, index uint64) bool {
 
 // ownOpened answers when this node has opened index, or at once when it is sealed; from then on it
 // serves nothing under a lease that it took before.
-func (r *Replica) ownOpened(ctx context.Context, index uint64) (openedAnswer, error) {
+func (n *Node) ownOpened(ctx context.Context, index uint64) (openedAnswer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(r.ctx, cancel)()
+	defer context.AfterFunc(n.ctx, cancel)()
 	for {
-		if r.cfg.Opened.Sealed() {
-			r.dropLease()
-			return openedAnswer{NodeID: r.nodeID, Sealed: true}, nil
+		if n.cfg.Opened.Sealed() {
+			n.dropLease()
+			return openedAnswer{NodeID: n.nodeID, Sealed: true}, nil
 		}
-		err := r.cfg.Opened.WaitOpened(ctx, index)
+		err := n.cfg.Opened.WaitOpened(ctx, index)
 		if err == nil {
-			return openedAnswer{NodeID: r.nodeID}, nil
+			return openedAnswer{NodeID: n.nodeID}, nil
 		}
 		if ctx.Err() != nil {
-			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not opened index %d", r.name, index), err)
+			return openedAnswer{}, errors.Join(rpc.Errorf(rpc.KindCannotConfirm, "node %s has not opened index %d", n.name, index), err)
 		}
-		if !r.cfg.Opened.Sealed() && !transport.Pause(ctx, rpc.RetryGap) {
+		if !n.cfg.Opened.Sealed() && !transport.Pause(ctx, rpc.RetryGap) {
 			return openedAnswer{}, ctx.Err()
 		}
 	}

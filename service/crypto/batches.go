@@ -18,12 +18,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func batchUses(all map[*kms.Operation]*gate.Use) {
-	symmetric := gate.Knows(func(_ *gate.Facts, name string) (policy.Values, bool) { return ofAlgorithm(name, "") })
-	all[kms.OpEncrypt].Or(gate.Reading(nil, encryptBatch, gate.Itemized, symmetric))
-	all[kms.OpDecrypt].Or(gate.Reading(nil, decryptBatch, gate.Itemized, symmetric))
-	all[kms.OpGenerateDataKey].Or(gate.Reading(nil, dataKeyBatch, gate.Itemized, symmetric))
-	all[kms.OpGenerateDataKeyWithoutPlaintext].Or(gate.Reading(nil, dataKeyBatch, gate.Itemized, symmetric))
+func batchHandlers(all map[*kms.Operation]*gate.Handler) {
+	symmetric := gate.Conditions(func(_ *gate.Facts, name string) (policy.Values, bool) { return ofAlgorithm(name, "") })
+	all[kms.OpEncrypt].Or(gate.Read(nil, encryptBatch, gate.Itemized, symmetric))
+	all[kms.OpDecrypt].Or(gate.Read(nil, decryptBatch, gate.Itemized, symmetric))
+	all[kms.OpGenerateDataKey].Or(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
+	all[kms.OpGenerateDataKeyWithoutPlaintext].Or(gate.Read(nil, dataKeyBatch, gate.Itemized, symmetric))
 }
 
 func encryptBatch(r *gate.Request, q *kms.EncryptBatchRequest) (any, error) {
@@ -165,7 +165,7 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 		return p
 	}
 	b.decided[pairID{key, string(canonical)}] = p
-	if more, err := b.r.Another(); !more {
+	if more, err := b.r.NextItem(); !more {
 		p.refusal = cmp.Or(err, error(kms.Errorf(kms.CodeLimitExceeded, "The policies take too much work for so many keys and contexts in one batch: send this item in another.")))
 		return p
 	}

@@ -25,7 +25,7 @@ const reEncryptFrom = "kms:ReEncryptFrom"
 
 // Bind binds the operations that use keys. The other subjects are bound before, since external key stores add to some of theirs.
 func Bind(t *gate.Table) {
-	maps.Copy(t.Takers, map[string]gate.Taker{
+	maps.Copy(t.Parsers, map[string]gate.FieldParser{
 		"Encryption":     takeAlgorithm,
 		"DestinationKey": takeDestination,
 		"SourceKey":      takeSource,
@@ -34,19 +34,19 @@ func Bind(t *gate.Table) {
 		"MessageType":    takeMessageType,
 		"DataKeySize":    takeDataKeySize,
 	})
-	cryptoUses(t.Uses)
-	dataKeyUses(t.Uses)
-	batchUses(t.Uses)
-	signUses(t.Uses)
-	xksUses(t.Uses)
-	transitUses(t.Uses)
+	cryptoHandlers(t.Handlers)
+	dataKeyHandlers(t.Handlers)
+	batchHandlers(t.Handlers)
+	signHandlers(t.Handlers)
+	xksHandlers(t.Handlers)
+	transitHandlers(t.Handlers)
 }
 
-func cryptoUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpEncrypt] = gate.Reading(nil, encrypt, keys.Makes("kms:Encrypt"), gate.Asks(ofEncrypt))
-	all[kms.OpDecrypt] = gate.Reading(checkDecrypt, decrypt, gate.Asks(ofDecrypt))
-	all[kms.OpReEncrypt] = gate.Reading(checkReEncrypt, reEncrypt, keys.Makes("kms:ReEncryptTo"), gate.Asks(ofReEncrypt))
-	all[kms.OpGenerateRandom] = gate.Reading(checkRandom, random)
+func cryptoHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpEncrypt] = gate.Read(nil, encrypt, keys.Makes("kms:Encrypt"), gate.RequestConditions(ofEncrypt))
+	all[kms.OpDecrypt] = gate.Read(checkDecrypt, decrypt, gate.RequestConditions(ofDecrypt))
+	all[kms.OpReEncrypt] = gate.Read(checkReEncrypt, reEncrypt, keys.Makes("kms:ReEncryptTo"), gate.RequestConditions(ofReEncrypt))
+	all[kms.OpGenerateRandom] = gate.Read(checkRandom, random)
 }
 
 func ofEncrypt(_ *gate.Facts, q *kms.EncryptRequest, name string) (policy.Values, bool) {
@@ -106,7 +106,7 @@ func ready(r *gate.Request, k *catalog.Key) error {
 	}
 	if err := kms.CheckState(r.Op.States, state, k.ARN); err != nil {
 		if state == kms.StatePendingDeletion || state == kms.StatePendingReplicaDeletion {
-			r.Doomed = k
+			r.PendingDeletion = k
 		}
 		return err
 	}
@@ -238,7 +238,7 @@ func materialID(k *catalog.Key, m kms.Material) string {
 func keyToSeal(r *gate.Request, action string, a kms.EncryptionAlgorithm, context map[string]string) (*catalog.Key, error) {
 	k, err := r.UseKey(r.Key, action, context)
 	if a != kms.AlgorithmSymmetricDefault {
-		err = gate.AsItIs(err)
+		err = gate.WithoutCreate(err)
 	}
 	if err == nil {
 		err = ready(r, k)
@@ -251,11 +251,11 @@ var mostPlaintext = validate.Named("Plaintext").Most
 // maxPlaintext is how many bytes Encrypt takes from the door.
 func maxPlaintext(r *gate.Request) int { return cmp.Or(r.Call.MaxPlaintext, mostPlaintext) }
 
-func takePlaintext(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takePlaintext(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	return (&validate.Shape{Least: 1, Most: maxPlaintext(r)}).Length(m.Name, v.Len())
 }
 
-func takeContext(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeContext(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	context := v.Interface().(map[string]string)
 	if err := material.CheckContext(context); err != nil {
 		return err // and no record: what is too long is no parameter
@@ -269,7 +269,7 @@ func algorithm(a kms.EncryptionAlgorithm) kms.EncryptionAlgorithm {
 	return cmp.Or(a, kms.AlgorithmSymmetricDefault)
 }
 
-func takeAlgorithm(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeAlgorithm(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if v.IsZero() {
 		r.Note(m.Name, string(kms.AlgorithmSymmetricDefault))
 		return nil
@@ -353,7 +353,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 			return nil, err
 		}
 		k, err := r.UseKey(ref, s.action, s.context)
-		err = gate.AsItIs(err) // a key that is only made now has encrypted nothing
+		err = gate.WithoutCreate(err) // a key that is only made now has encrypted nothing
 		if err == nil && header != (material.Header{}) && k.Raw != header.KeyID {
 			err = kms.Errorf(kms.CodeIncorrectKey, "The key ID in the request does not identify a CMK that can perform this operation.")
 		}
@@ -477,13 +477,13 @@ func random(r *gate.Request, q *kms.GenerateRandomRequest) (any, error) {
 }
 
 // takeDestination and takeSource take the two keys of a request.
-func takeDestination(r *gate.Request, _ *validate.Member, v reflect.Value) (err error) {
+func takeDestination(r *gate.Request, _ *validate.Field, v reflect.Value) (err error) {
 	r.Note("destinationKeyId", v.String())
 	r.Key, err = r.ParseKey(v.String())
 	return err
 }
 
-func takeSource(r *gate.Request, m *validate.Member, v reflect.Value) (err error) {
+func takeSource(r *gate.Request, m *validate.Field, v reflect.Value) (err error) {
 	r.Note(m.Name, v.String())
 	_, err = r.ParseKey(v.String())
 	return err

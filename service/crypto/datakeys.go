@@ -13,11 +13,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func dataKeyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGenerateDataKey] = gate.Reading(nil, dataKey, keys.Makes("kms:GenerateDataKey"), gate.Asks(ofDataKey))
-	all[kms.OpGenerateDataKeyWithoutPlaintext] = gate.Reading(nil, dataKey, keys.Makes("kms:GenerateDataKeyWithoutPlaintext"), gate.Asks(ofDataKey))
-	all[kms.OpGenerateDataKeyPair] = gate.Reading(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPair"), gate.Asks(ofDataKeyPair))
-	all[kms.OpGenerateDataKeyPairWithoutPlaintext] = gate.Reading(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPairWithoutPlaintext"), gate.Asks(ofDataKeyPair))
+func dataKeyHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGenerateDataKey] = gate.Read(nil, dataKey, keys.Makes("kms:GenerateDataKey"), gate.RequestConditions(ofDataKey))
+	all[kms.OpGenerateDataKeyWithoutPlaintext] = gate.Read(nil, dataKey, keys.Makes("kms:GenerateDataKeyWithoutPlaintext"), gate.RequestConditions(ofDataKey))
+	all[kms.OpGenerateDataKeyPair] = gate.Read(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPair"), gate.RequestConditions(ofDataKeyPair))
+	all[kms.OpGenerateDataKeyPairWithoutPlaintext] = gate.Read(nil, dataKeyPair, keys.Makes("kms:GenerateDataKeyPairWithoutPlaintext"), gate.RequestConditions(ofDataKeyPair))
 }
 
 func ofDataKey(_ *gate.Facts, _ *kms.GenerateDataKeyRequest, name string) (policy.Values, bool) {
@@ -32,7 +32,7 @@ func ofDataKeyPair(_ *gate.Facts, q *kms.GenerateDataKeyPairRequest, name string
 }
 
 // takeDataKeySize takes the two members of which a request has one.
-func takeDataKeySize(r *gate.Request, m *validate.Member, _ reflect.Value) error {
+func takeDataKeySize(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.GenerateDataKeyRequest)
 	r.Note(m.Name, kms.Printable(string(q.KeySpec)))
 	if (q.KeySpec == "") == (q.NumberOfBytes == nil) {

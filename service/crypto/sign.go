@@ -14,16 +14,16 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func signUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpSign] = gate.Reading(nil, sign, gate.Asks(ofSign))
-	all[kms.OpVerify] = gate.Reading(nil, verify, gate.Asks(ofVerify))
-	all[kms.OpGenerateMac] = gate.Reading(nil, generateMac, gate.Has("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
-	all[kms.OpVerifyMac] = gate.Reading(nil, verifyMac, gate.Has("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
-	all[kms.OpGetPublicKey] = gate.Reading(nil, getPublicKey)
-	all[kms.OpDeriveSharedSecret] = gate.Reading(nil, deriveSharedSecret,
-		gate.Has("kms:keyagreementalgorithm", func(q *kms.DeriveSharedSecretRequest) string { return string(q.KeyAgreementAlgorithm) }))
-	all[kms.OpEncapsulate] = gate.Reading(nil, encapsulate)
-	all[kms.OpDecapsulate] = gate.Reading(nil, decapsulate)
+func signHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpSign] = gate.Read(nil, sign, gate.RequestConditions(ofSign))
+	all[kms.OpVerify] = gate.Read(nil, verify, gate.RequestConditions(ofVerify))
+	all[kms.OpGenerateMac] = gate.Read(nil, generateMac, gate.ConditionKey("kms:macalgorithm", func(q *kms.GenerateMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpVerifyMac] = gate.Read(nil, verifyMac, gate.ConditionKey("kms:macalgorithm", func(q *kms.VerifyMacRequest) string { return string(q.MacAlgorithm) }))
+	all[kms.OpGetPublicKey] = gate.Read(nil, getPublicKey)
+	all[kms.OpDeriveSharedSecret] = gate.Read(nil, deriveSharedSecret,
+		gate.ConditionKey("kms:keyagreementalgorithm", func(q *kms.DeriveSharedSecretRequest) string { return string(q.KeyAgreementAlgorithm) }))
+	all[kms.OpEncapsulate] = gate.Read(nil, encapsulate)
+	all[kms.OpDecapsulate] = gate.Read(nil, decapsulate)
 }
 
 // The condition keys of each.
@@ -88,7 +88,7 @@ func macs(s *kms.Spec) []kms.MacAlgorithm                    { return s.Mac }
 func agreement(s *kms.Spec) []kms.KeyAgreementAlgorithm      { return s.Agreement }
 func encapsulation(s *kms.Spec) []kms.EncapsulationAlgorithm { return s.Encapsulation }
 
-func takeMessageType(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeMessageType(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	t := string(messageType(kms.MessageType(v.String())))
 	r.Note(m.Name, kms.Printable(t))
 	return m.Shape.Refuse(m.Name, t)

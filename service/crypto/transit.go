@@ -50,7 +50,7 @@ func (v Versioned) Text(e *base64.Encoding) string {
 	return fmt.Sprintf("%s%d:%s", kms.VaultPrefix, v.Version, e.EncodeToString(v.Bytes))
 }
 
-func transitUses(all map[*kms.Operation]*gate.Use) {
+func transitHandlers(all map[*kms.Operation]*gate.Handler) {
 	for op, read := range map[*kms.Operation]func(*gate.Request, *TransitRequest) (any, error){
 		kms.OpEncrypt:                         transitEncrypt,
 		kms.OpDecrypt:                         transitDecrypt,
@@ -58,13 +58,13 @@ func transitUses(all map[*kms.Operation]*gate.Use) {
 		kms.OpGenerateDataKey:                 transitDataKey,
 		kms.OpGenerateDataKeyWithoutPlaintext: transitDataKey,
 	} {
-		all[op].Or(gate.Reading(checkTransit, read, gate.Knows(ofTransit)))
+		all[op].Or(gate.Read(checkTransit, read, gate.Conditions(ofTransit)))
 	}
 	for _, op := range []*kms.Operation{kms.OpSign, kms.OpVerify} {
-		all[op].Or(gate.Reading(nil, transitSignature, gate.Asks(ofTransitSignature)))
+		all[op].Or(gate.Read(nil, transitSignature, gate.RequestConditions(ofTransitSignature)))
 	}
 	for _, op := range []*kms.Operation{kms.OpGenerateMac, kms.OpVerifyMac} {
-		all[op].Or(gate.Reading(nil, transitMac, gate.Knows(ofTransitMac)))
+		all[op].Or(gate.Read(nil, transitMac, gate.Conditions(ofTransitMac)))
 	}
 }
 

@@ -90,11 +90,11 @@ const (
 )
 
 // xksUses binds the other messages of operations that are bound.
-func xksUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpEncrypt].Or(gate.Reading(checkXKSEncrypt, xksEncrypt, gate.Knows(ofXKSUse)))
-	all[kms.OpDecrypt].Or(gate.Reading(checkXKSDecrypt, xksDecrypt, gate.Knows(ofXKSUse)))
-	all[kms.OpDescribeKey].Or(gate.Reading(checkXKSDescribe, xksDescribe, gate.Knows(ofXKS)))
-	all[kms.OpGetCallerIdentity].Or(gate.Reading(checkXKSHealth, xksHealth, gate.Knows(ofXKS)))
+func xksHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpEncrypt].Or(gate.Read(checkXKSEncrypt, xksEncrypt, gate.Conditions(ofXKSUse)))
+	all[kms.OpDecrypt].Or(gate.Read(checkXKSDecrypt, xksDecrypt, gate.Conditions(ofXKSUse)))
+	all[kms.OpDescribeKey].Or(gate.Read(checkXKSDescribe, xksDescribe, gate.Conditions(ofXKS)))
+	all[kms.OpGetCallerIdentity].Or(gate.Read(checkXKSHealth, xksHealth, gate.Conditions(ofXKS)))
 }
 
 // Said is what AWS KMS says in a message that has an XKS.
@@ -113,7 +113,7 @@ func (x *XKS) words() [7][2]string {
 // ofXKS are the words as condition keys, "xks:" before the name of each.
 func ofXKS(f *gate.Facts, name string) (policy.Values, bool) {
 	word, ours := strings.CutPrefix(name, "xks:")
-	if m, ok := f.Asks.(xksMessage); ok && ours {
+	if m, ok := f.Message.(xksMessage); ok && ours {
 		for _, w := range m.Said().words() {
 			if strings.EqualFold(w[0], word) {
 				return gate.One(w[1])
@@ -274,7 +274,7 @@ func xksDecrypt(r *gate.Request, q *XKSDecryptRequest) (any, error) {
 // xksHealth encrypts and decrypts under the same conditions as a real request: with a confirmed view and the lease. It takes a key of its
 // own, since a user's key would count as used.
 func xksHealth(r *gate.Request, _ *XKSHealthRequest) (any, error) {
-	if err := r.Replica.Lease(); err != nil {
+	if err := r.Node.Lease(); err != nil {
 		return nil, err
 	}
 	plain, err := material.Generate(kms.SymmetricDefault)

@@ -19,7 +19,7 @@ func (s *Gate) Background(ctx context.Context) (*Request, error) {
 	}
 	r := &Request{Gate: s, Ctx: ctx, Call: &Call{Source: systemSource}, started: s.Now()}
 	r.Hold, r.held = hold, true
-	r.look()
+	r.refreshView()
 	return r, nil
 }
 
@@ -32,14 +32,14 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		}
 		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.based(), Writes: c.Writes, ScopeGuards: c.Below,
 			Guards: r.guards(c.Guards)}
-		outcome, err := r.Replica.Propose(ctx, &txn)
+		outcome, err := r.Node.Propose(ctx, &txn)
 		if err != nil {
 			if nodeWide(err) {
 				err = &Unheard{err}
 			}
 			return false, err
 		}
-		r.look()
+		r.refreshView()
 		switch outcome.Status {
 		case fsm.Applied, fsm.Repeated:
 			return true, nil
@@ -59,9 +59,9 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, details ...audit.Pair) error {
 	rec := audit.Record{
 		Time: r.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.Node, AccountID: s.Account}, Recipient: s.Account,
+		Identity: audit.Identity{Type: "Service", PrincipalID: r.NodeName, AccountID: s.Account}, Recipient: s.Account,
 		Service: true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
-		Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
+		Node: r.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
 	}
 	if p := r.Principal; p != nil { // who caused it
 		rec.Identity = identityOf(p, r.started)

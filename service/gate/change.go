@@ -55,7 +55,7 @@ func (c *Change) Absent(err error, ref fsm.Ref, taken string, args ...any) error
 }
 
 // Room guards that a scope has fewer than most members. If it is full, the change is refused; who and what are for the message.
-func (c *Change) Room(r *Request, scope fsm.ScopeID, most uint64, who, what string) error {
+func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, most uint64, who, what string) error {
 	if r.View.Members(scope) >= most {
 		return kms.Errorf(kms.CodeLimitExceeded, "%s has %d %s, which is the limit.", who, most, what)
 	}
@@ -91,15 +91,15 @@ func (r *Request) change(ctx context.Context) (any, error) {
 				if err != nil {
 					return nil, err
 				}
-				r.look() // others came first meanwhile
+				r.refreshView() // others came first meanwhile
 				continue
 			}
 		}
-		outcome, err := r.Replica.Propose(ctx, &txn)
+		outcome, err := r.Node.Propose(ctx, &txn)
 		if err != nil {
 			return nil, err
 		}
-		r.look() // Propose returned when the catalog had opened the outcome
+		r.refreshView() // Propose returned when the catalog had opened the outcome
 		switch outcome.Status {
 		case fsm.Applied, fsm.Repeated:
 			r.index, r.applied = outcome.Index, true
@@ -144,7 +144,7 @@ func errContended() error {
 // authorized like a read. If this call has sent the writes, it may itself be the first one, proposed twice.
 func (r *Request) repeat(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
 	if err = r.confirm(ctx); err == nil {
-		answer, err = r.Attempt(func(r *Request) (any, error) { return r.use.replay(r, &Records{r, refs}) })
+		answer, err = r.Attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
 	}
 	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable { // which would say that nothing was changed
 		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot answer for the change now. Repeat the request with the same idempotency key.").WithCause(err)
@@ -176,7 +176,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 		txn.Event, txn.Guards, txn.Writes = "request.repeated", never(), nil
 		return nil, nil
 	}
-	c, err := r.use.Change(r)
+	c, err := r.handler.Change(r)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 // LogNow is the time of what the request dates, in ms: the voters' clocks, and not before the last change unless wrong
 // clocks have dated that.
 func (r *Request) LogNow() int64 {
-	now := r.Replica.Clock()
+	now := r.Node.Clock()
 	if last := r.View.LogTime(); last-now <= fsm.TimeAhead {
 		return max(now, last)
 	}
@@ -196,7 +196,7 @@ func (r *Request) LogNow() int64 {
 }
 
 // based is what a transaction that is built now has as Based.
-func (r *Request) based() int64 { return max(r.Replica.Clock(), r.View.LogTime()) }
+func (r *Request) based() int64 { return max(r.Node.Clock(), r.View.LogTime()) }
 
 // newTxnID returns a random transaction id.
 func newTxnID() (id fsm.TxnID) {

@@ -18,8 +18,8 @@ import (
 // asks. https://docs.aws.amazon.com/kms/latest/developerguide/policy-conditions.html
 type Facts struct {
 	Request           *Request
-	Of                *Use                // the operation that is decided on; by default that of the call
-	Asks              any                 // its message; by default that of the call
+	Handler           *Handler            // the operation that is decided on; by default that of the call
+	Message           any                 // its message; by default that of the call
 	Action            string              // of the policy language
 	Owner             string              // account of the resource
 	Region            string              // of the action
@@ -103,8 +103,8 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 			return v, ok
 		}
 	}
-	if f.Of != nil && f.Of.conditions != nil && sub == "" {
-		return f.Of.conditions(f, name)
+	if f.Handler != nil && f.Handler.conditions != nil && sub == "" {
+		return f.Handler.conditions(f, name)
 	}
 	return policy.Values{}, false
 }
@@ -203,14 +203,14 @@ func (f *Facts) aliases() []string {
 // requestTags returns the tags that the message sets: its member Tags.
 func (f *Facts) requestTags() map[string]string {
 	if !f.tagsRead {
-		f.tagsRead, f.tagsAsked = true, MemberOf[map[string]string](f.Asks, "Tags")
+		f.tagsRead, f.tagsAsked = true, MemberOf[map[string]string](f.Message, "Tags")
 	}
 	return f.tagsAsked
 }
 
 // tagKeys returns the keys of tags that the message sets, or takes off: its member TagKeys.
 func (f *Facts) tagKeys() []string {
-	if gone := MemberOf[[]string](f.Asks, "TagKeys"); gone != nil {
+	if gone := MemberOf[[]string](f.Message, "TagKeys"); gone != nil {
 		return gone
 	}
 	return slices.Sorted(maps.Keys(f.requestTags()))

@@ -18,7 +18,7 @@ import (
 )
 
 // Replica is the node's place in the cluster. Errors are *kms.Error.
-type Replica interface {
+type Node interface {
 	// Propose returns when this node's catalog opened the index of the outcome. An error is
 	// CodeOutcomeUnknown unless the transaction surely was not and will not be applied.
 	Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error)
@@ -117,7 +117,7 @@ func (unobserved) Scheduled(string, kms.Code)                              {}
 // Config makes a Gate. Catalog, Replica, Cluster, Watch, Authenticator and Audit are required.
 type Config struct {
 	Catalog       *catalog.Catalog
-	Replica       Replica
+	Node          Node
 	Cluster       Cluster
 	Authenticator auth.Authenticator
 	Audit         *audit.Log
@@ -128,7 +128,7 @@ type Config struct {
 
 	Partition string   // of ARNs; default "aws". The catalog must have the same.
 	Regions   []string // served; the first one is the default; default us-east-1
-	Node      string   // this node's name, for audit records
+	NodeName  string   // this node's name, for audit records
 
 	MaxKeys uint64 // of an account, default 100,000
 

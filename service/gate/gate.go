@@ -69,10 +69,10 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: r.traced})
 	r.Ctx = ctx
 	r.Parameters = r.noted[:0]
-	if r.use = s.Uses[r.Op]; r.use == nil {
+	if r.handler = s.Handlers[r.Op]; r.handler == nil {
 		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
 	}
-	r.use = cmp.Or(r.use.others[reflect.TypeOf(c.Request)], r.use)
+	r.handler = cmp.Or(r.handler.others[reflect.TypeOf(c.Request)], r.handler)
 	ended := false
 	defer func() {
 		if !ended {
@@ -103,7 +103,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	if err == nil {
 		answer, err = r.run(ctx)
 	}
-	answer, err = r.leave(answer, err)
+	answer, err = r.finish(answer, err)
 	r.Generated.Wipe()
 	if err == nil {
 		r.noteUse()
@@ -118,7 +118,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 		return &Result{Epoch: r.epoch, Index: r.index}, err
 	}
 	result := &Result{Answer: answer, Epoch: r.epoch, Index: r.index}
-	if r.Op.Mutates && !r.use.urgent {
+	if r.Op.Mutates && !r.handler.urgent {
 		result.Awaiting = r.await(ctx)
 	}
 	return result, nil

@@ -73,7 +73,7 @@ func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *
 // this one.
 func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bool {
 	if operation == "CreateGrant" {
-		return r.use != nil && r.use.within != nil && r.use.within(r.Call.Request, &g.Grant)
+		return r.handler != nil && r.handler.within != nil && r.handler.within(r.Call.Request, &g.Grant)
 	}
 	if g.Constraints == nil || !slices.Contains(Contextual, operation) {
 		return true

@@ -9,13 +9,13 @@ import (
 )
 
 // Itemized is for messages whose items each have their own outcome. See Request.OfItem and Part.
-func Itemized(u *Use) { u.itemized = true }
+func Itemized(u *Handler) { u.itemized = true }
 
 // OfItem says what an item's error means: either the item's outcome, or the end of the whole decision. The decision ends when the node cannot
 // serve, and at a refusal that is not confirmed yet: then it is made again. If the node cannot confirm, the other items are still served under
 // the lease, as single calls would be.
 func (r *Request) OfItem(err error) (outcome, end error) {
-	switch err = AsItIs(err); {
+	switch err = WithoutCreate(err); {
 	case !kms.IsRefusal(err):
 		return nil, err
 	case r.confirmed:

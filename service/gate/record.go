@@ -34,7 +34,7 @@ func (r *Request) audit(answer any, err error) error {
 		Resources: r.resources[:r.Found],
 		ReadOnly:  !r.Op.Mutates,
 		Recipient: r.Scope.Account,
-		Node:      r.Node,
+		Node:      r.NodeName,
 		Epoch:     r.epoch,
 		Index:     r.index,
 		Door:      r.Call.Door,
@@ -95,7 +95,7 @@ const eventWithheld = "AnswerWithheld"
 // was done, and a call has one.
 func (r *Request) withheld(err error) error {
 	return r.Audit.Append(&audit.Record{Time: r.Now(), Source: systemSource, Name: eventWithheld, Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.Node}, Recipient: r.Scope.Account, Node: r.Node, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
+		Identity: audit.Identity{Type: "Service", PrincipalID: r.NodeName}, Recipient: r.Scope.Account, Node: r.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
 		Details: audit.Texts("eventID", kms.UUID(r.eventID), "requestID", r.Call.RequestID, "eventName", r.Op.Name, "errorCode", string(kms.CodeOf(err)))})
 }
 
@@ -180,8 +180,8 @@ func (r *Request) observe(err error) {
 			r.Observer.Used(r.Op, k.Spec, k.ID)
 		}
 	}
-	if r.Doomed != nil && (code == kms.CodeInvalidState || len(r.Parts) > 0) {
-		r.Observer.PendingDeletion(r.Doomed.ARN)
+	if r.PendingDeletion != nil && (code == kms.CodeInvalidState || len(r.Parts) > 0) {
+		r.Observer.PendingDeletion(r.PendingDeletion.ARN)
 	}
 	r.Observer.Request(r.Op, r.Call.Door, code, r.Now().Sub(r.started))
 }
@@ -190,8 +190,8 @@ func (r *Request) observe(err error) {
 // something or gave credentials, and nothing of any other.
 func (r *Request) elements(answer any) []audit.Pair {
 	switch {
-	case r.use.elements != nil:
-		return r.use.elements(r, answer)
+	case r.handler.elements != nil:
+		return r.handler.elements(r, answer)
 	case r.Op.Mutates:
 		return audit.Texts("keyId", r.KeyFound())
 	}

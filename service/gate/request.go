@@ -23,7 +23,7 @@ type Request struct {
 	traced  trace.ID
 	Call    *Call
 	Op      *kms.Operation
-	use     *Use
+	handler *Handler
 	started time.Time
 
 	Caller
@@ -82,10 +82,10 @@ type Outcome struct {
 	brief        bool   // the change is remembered for fsm.ShortMemory only
 	answer       any    // given to leave; wiped if it is not sent
 
-	Generated secret.Bytes    // material of the key that is being made
-	Used      [2]*catalog.Key // keys that were used if the call succeeds
-	UsedKeys  int
-	Doomed    *catalog.Key // a key that was refused because it is to be deleted
+	Generated       secret.Bytes    // material of the key that is being made
+	Used            [2]*catalog.Key // keys that were used if the call succeeds
+	UsedKeys        int
+	PendingDeletion *catalog.Key // a key that was refused because it is to be deleted
 
 	foundOut map[reflect.Type]any // see Once
 	redeemed *redeemed            // see KeyShares
@@ -143,23 +143,23 @@ func (r *Request) run(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	r.Hold, r.held = hold, true
-	r.look()
+	r.refreshView()
 	if err := r.awaitIndex(ctx); err != nil {
 		return nil, err
 	}
 	switch {
-	case r.use.Change != nil:
-		if r.use.fresh {
+	case r.handler.Change != nil:
+		if r.handler.fresh {
 			if err := r.confirm(ctx); err != nil {
 				return nil, err
 			}
 		}
 		return r.change(ctx)
-	case r.use.urgent:
-	case r.Op.Crypto, r.Call.Stale && !r.use.lasting:
+	case r.handler.urgent:
+	case r.Op.Crypto, r.Call.Stale && !r.handler.lasting:
 		r.leased = true
-		if err = r.Replica.Lease(); err == nil {
-			r.look() // the lease vouches for what is opened now, not for the view taken before
+		if err = r.Node.Lease(); err == nil {
+			r.refreshView() // the lease vouches for what is opened now, not for the view taken before
 		}
 	default:
 		err = r.confirm(ctx)
@@ -167,14 +167,14 @@ func (r *Request) run(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.use.Read != nil {
-		return r.decide(ctx, r.use.Read)
+	if r.handler.Read != nil {
+		return r.decide(ctx, r.handler.Read)
 	}
 	return r.act(ctx)
 }
 
 // look takes the latest view.
-func (r *Request) look() {
+func (r *Request) refreshView() {
 	r.View = r.Hold.View()
 	r.epoch, r.index = r.View.Epoch(), r.View.Index()
 }
@@ -193,7 +193,7 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 		defer cancel()
 		err := r.Catalog.WaitOpened(ctx, c.MinIndex)
 		if err == nil {
-			r.look()
+			r.refreshView()
 			return nil
 		}
 		if ctx.Err() == nil {
@@ -205,30 +205,30 @@ func (r *Request) awaitIndex(ctx context.Context) error {
 
 // confirm takes a view that is not older than the request.
 func (r *Request) confirm(ctx context.Context) error {
-	if err := r.Replica.Confirm(ctx); err != nil {
+	if err := r.Node.Confirm(ctx); err != nil {
 		return err
 	}
 	if err := r.Hold.Sealing(); err != nil { // a sealed node confirms its records, not this view
 		return err
 	}
-	r.look()
+	r.refreshView()
 	r.confirmed = true
 	return nil
 }
 
 // Unmade is the error of a decision that needs something which is made at its first use, such as the key of alias/aws/NAME.
 // decide makes it and decides again; callers never see this error.
-type Unmade struct {
+type NeedsCreate struct {
 	Refusal error // the answer if it is not made
 	Make    func(context.Context) error
 }
 
 // Error implements error.
-func (u *Unmade) Error() string { return u.Refusal.Error() }
+func (u *NeedsCreate) Error() string { return u.Refusal.Error() }
 
 // AsItIs returns the refusal in place of an *Unmade, so that nothing is made.
-func AsItIs(err error) error {
-	if u, ok := err.(*Unmade); ok {
+func WithoutCreate(err error) error {
+	if u, ok := err.(*NeedsCreate); ok {
 		return u.Refusal
 	}
 	return err
@@ -240,15 +240,15 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 	for met := false; ; {
 		answer, err := r.Attempt(verdict)
 		if !r.confirmed && kms.IsRefusal(err) && err != r.malformed {
-			if r.unconfirmed = r.confirm(ctx); r.unconfirmed == nil || r.use.itemized && r.Replica.Lease() == nil {
-				r.look() // a lease vouches for what is opened now
+			if r.unconfirmed = r.confirm(ctx); r.unconfirmed == nil || r.handler.itemized && r.Node.Lease() == nil {
+				r.refreshView() // a lease vouches for what is opened now
 				answer, err = r.Attempt(verdict)
 			}
 			if err != nil && r.unconfirmed != nil {
 				return nil, r.unconfirmed
 			}
 		}
-		first, ok := err.(*Unmade)
+		first, ok := err.(*NeedsCreate)
 		if !ok {
 			return answer, err
 		}
@@ -269,7 +269,7 @@ func (r *Request) decide(ctx context.Context, verdict func(*Request) (any, error
 func (r *Request) Attempt(verdict func(*Request) (any, error)) (any, error) {
 	r.reads, r.granted, r.scanned = r.reads[:0], r.granted[:0], r.scanned[:0] // of the previous decision
 	r.Work, r.looped = policy.MaxWork, 0
-	r.Found, r.UsedKeys, r.Doomed, r.Parts = 0, 0, nil, nil
+	r.Found, r.UsedKeys, r.PendingDeletion, r.Parts = 0, 0, nil, nil
 	if err := r.authenticate(); err != nil {
 		return nil, err
 	}
@@ -279,7 +279,7 @@ func (r *Request) Attempt(verdict func(*Request) (any, error)) (any, error) {
 			return nil, err
 		}
 		if r.malformed == nil {
-			r.malformed = r.use.check(r)
+			r.malformed = r.handler.check(r)
 		}
 	}
 	if r.malformed != nil {
@@ -292,7 +292,7 @@ func (r *Request) Attempt(verdict func(*Request) (any, error)) (any, error) {
 	}
 	WipeAnswer(answer)
 	r.overtaken = false
-	r.look()
+	r.refreshView()
 	return r.Attempt(verdict) // which has the turn already
 }
 
@@ -334,17 +334,17 @@ func (r *Request) takeQuota() error {
 // act authorizes an operation of the cluster itself and carries it out. It releases the view first, since sealing waits for
 // everybody who holds one.
 func (r *Request) act(ctx context.Context) (any, error) {
-	if !r.use.urgent {
+	if !r.handler.urgent {
 		if err := r.Audit.Healthy(); err != nil {
 			return nil, err
 		}
 	}
-	_, err := r.decide(ctx, func(r *Request) (any, error) { return nil, r.use.Authorize(r) })
+	_, err := r.decide(ctx, func(r *Request) (any, error) { return nil, r.handler.Authorize(r) })
 	if err != nil {
 		return nil, err
 	}
 	r.Release()
-	answer, index, err := r.use.act(ctx, r)
+	answer, index, err := r.handler.act(ctx, r)
 	r.index = max(r.index, index)
 	r.applied = err == nil && r.Op.Mutates
 	return answer, err
@@ -352,14 +352,14 @@ func (r *Request) act(ctx context.Context) (any, error) {
 
 // leave decides whether an answer or a refusal may be sent: only with its audit record written, while the lease holds, and if
 // the node was not sealed meanwhile.
-func (r *Request) leave(answer any, err error) (any, error) {
+func (r *Request) finish(answer any, err error) (any, error) {
 	r.answer = answer
 	if kms.CodeOf(err) == kms.CodeSealed && r.held && !r.Catalog.Sealed() && r.Hold.Err() == nil {
 		// The node is not sealed: the key was destroyed while this call used it, which wipes its material.
 		err = kms.Errorf(kms.CodeUnavailable, "The key material was taken away while it was used; try again.").RetryIn(time.Second)
 	}
 	blocked := r.audit(answer, err)
-	if blocked != nil && !(r.use.urgent && r.applied) { // an urgent change that was made is recorded later
+	if blocked != nil && !(r.handler.urgent && r.applied) { // an urgent change that was made is recorded later
 		WipeAnswer(answer)
 		return nil, r.auditBlocked(blocked)
 	}
@@ -381,7 +381,7 @@ func (r *Request) leave(answer any, err error) (any, error) {
 // stillValid returns an error if the answer must not be sent any more.
 func (r *Request) stillValid() error {
 	if r.leased {
-		if err := r.Replica.Lease(); err != nil {
+		if err := r.Node.Lease(); err != nil {
 			return err
 		}
 	}
@@ -437,7 +437,7 @@ func (r *Request) await(ctx context.Context) []string {
 func (r *Request) awaitAll(ctx context.Context) ([]string, error) {
 	const pause = 100 * time.Millisecond
 	for {
-		awaiting, err := r.Replica.AwaitAll(ctx, r.index)
+		awaiting, err := r.Node.AwaitAll(ctx, r.index)
 		if err == nil || r.Call.Wait != WaitAll || ctx.Err() != nil {
 			return awaiting, err
 		}

@@ -76,8 +76,8 @@ func (r *Request) FindKey(ref kms.KeyRef, action string) (*catalog.Key, error) {
 	}
 	if ref.Alias != "" && arn == "" {
 		err := kms.Errorf(kms.CodeNotFound, "Alias %s is not found.", kms.ARN(r.Partition, s, ref.Alias))
-		if r.use.First != nil {
-			return nil, r.use.First(r, ref.Alias, err)
+		if r.handler.First != nil {
+			return nil, r.handler.First(r, ref.Alias, err)
 		}
 		return nil, err
 	}
@@ -202,11 +202,11 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 	}
 	q.Principal, q.Operation, q.Door = r.Principal, r.Op, r.Call.Door
 	f.Request, f.Action = r, q.Action
-	if f.Of == nil {
-		f.Of = r.use
+	if f.Handler == nil {
+		f.Handler = r.handler
 	}
-	if f.Asks == nil {
-		f.Asks = r.Call.Request
+	if f.Message == nil {
+		f.Message = r.Call.Request
 	}
 	if f.Owner == "" {
 		f.Owner = q.ResourceAccount

@@ -17,7 +17,7 @@ var (
 	maxTagValue = validate.Named("TagValue").Most
 )
 
-func takeTags(r *Request, m *validate.Member, v reflect.Value) error {
+func takeTags(r *Request, m *validate.Field, v reflect.Value) error {
 	tags := v.Interface().(map[string]string)
 	if len(tags) == 0 {
 		return validate.Refusal(m.Name, "not be null")
@@ -29,7 +29,7 @@ func takeTags(r *Request, m *validate.Member, v reflect.Value) error {
 	return nil
 }
 
-func takeTagKeys(r *Request, m *validate.Member, v reflect.Value) error {
+func takeTagKeys(r *Request, m *validate.Field, v reflect.Value) error {
 	keys := v.Interface().([]string)
 	if err := (&validate.Shape{Least: 1, Most: MaxTags}).Length(m.Name, len(keys)); err != nil {
 		return err

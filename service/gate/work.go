@@ -40,7 +40,7 @@ func ErrWork() error {
 
 // Another lets a loop decide on one thing more, which may cost as much as any decision; false when all of them took as much as they
 // may. It fails when nobody waits for the answer any longer.
-func (r *Request) Another() (bool, error) {
+func (r *Request) NextItem() (bool, error) {
 	if r.Ctx.Err() != nil {
 		return false, r.errEnded()
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func accessKeyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateAccessKey] = gate.Changing(nil, createAccessKey, replayAccessKey, gate.Tells(accessKeyElements))
-	all[kms.OpListAccessKeys] = gate.Reading(nil, listAccessKeys)
-	all[kms.OpUpdateAccessKey] = gate.Changing(nil, updateAccessKey, replayAccessKey)
-	all[kms.OpDeleteAccessKey] = gate.Changing(nil, deleteAccessKey, replayNoAccessKey)
-	all[kms.OpGetAccessKeyLastUsed] = gate.Reading(nil, accessKeyLastUsed)
+func accessKeyHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateAccessKey] = gate.Write(nil, createAccessKey, replayAccessKey, gate.AuditResponse(accessKeyElements))
+	all[kms.OpListAccessKeys] = gate.Read(nil, listAccessKeys)
+	all[kms.OpUpdateAccessKey] = gate.Write(nil, updateAccessKey, replayAccessKey)
+	all[kms.OpDeleteAccessKey] = gate.Write(nil, deleteAccessKey, replayNoAccessKey)
+	all[kms.OpGetAccessKeyLastUsed] = gate.Read(nil, accessKeyLastUsed)
 }
 
 // self returns whose access keys a request is about: the caller's when it names nobody, as at AWS.

@@ -10,10 +10,10 @@ import (
 
 // An alias names an account to its own people and tools. It is no name in the cluster: that another account has the same is
 // nobody's business, so no refusal tells it.
-func accountAliasUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateAccountAlias] = gate.Changing(nil, createAccountAlias, replayAccountAlias)
-	all[kms.OpListAccountAliases] = gate.Reading(nil, listAccountAliases)
-	all[kms.OpDeleteAccountAlias] = gate.Changing(nil, deleteAccountAlias, replayAccountAlias)
+func accountAliasHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateAccountAlias] = gate.Write(nil, createAccountAlias, replayAccountAlias)
+	all[kms.OpListAccountAliases] = gate.Read(nil, listAccountAliases)
+	all[kms.OpDeleteAccountAlias] = gate.Write(nil, deleteAccountAlias, replayAccountAlias)
 }
 
 // callersAccount returns the account of an allowed caller.

@@ -14,12 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-func accountUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetCallerIdentity] = gate.Reading(nil, callerIdentity)
-	all[kms.OpGetCallerIdentity].Or(gate.Reading(nil, describeToken))
-	all[kms.OpCreateAccount] = gate.Changing(nil, createAccount, replayCreateAccount, gate.Tells(createdAccountElements))
-	all[kms.OpListAccounts] = gate.Reading(nil, listAccounts)
-	all[kms.OpDisableAccount] = gate.Changing(nil, disableAccount, replayAccount, gate.Tells(accountElements))
+func accountHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGetCallerIdentity] = gate.Read(nil, callerIdentity)
+	all[kms.OpGetCallerIdentity].Or(gate.Read(nil, describeToken))
+	all[kms.OpCreateAccount] = gate.Write(nil, createAccount, replayCreateAccount, gate.AuditResponse(createdAccountElements))
+	all[kms.OpListAccounts] = gate.Read(nil, listAccounts)
+	all[kms.OpDisableAccount] = gate.Write(nil, disableAccount, replayAccount, gate.AuditResponse(accountElements))
 }
 
 func callerIdentity(r *gate.Request, _ *kms.Empty) (any, error) {

@@ -36,32 +36,32 @@ const (
 
 // Bind binds what acts on accounts, identities, policies and providers, and what makes sessions.
 func Bind(t *gate.Table) {
-	maps.Copy(t.Takers, map[string]gate.Taker{
+	maps.Copy(t.Parsers, map[string]gate.FieldParser{
 		"UserName":         gate.Called("userName"),
 		"GroupName":        gate.Called("groupName"),
 		"RoleName":         gate.Called("roleName"),
 		"PolicyName":       gate.Called("policyName"),
-		"IdentityName":     gate.Texted(takeHolder),
-		"Path":             gate.Texted(takePath),
-		"PolicyARN":        gate.Texted(takePolicyARN),
+		"IdentityName":     gate.StringParser(takeHolder),
+		"Path":             gate.StringParser(takePath),
+		"PolicyARN":        gate.StringParser(takePolicyARN),
 		"Issuer":           takeIssuer,
-		"Authorities":      gate.Texted(takeAuthorities),
+		"Authorities":      gate.StringParser(takeAuthorities),
 		"Mappings":         takeMappings,
-		"RoleARN":          gate.Texted(takeRole),
+		"RoleARN":          gate.StringParser(takeRole),
 		"SessionName":      takeSessionName,
-		"SessionPolicy":    gate.Texted(takeSessionPolicy),
+		"SessionPolicy":    gate.StringParser(takeSessionPolicy),
 		"TransitiveTags":   takeTransitive,
 		"SimulatedContext": takeSimulatedContext,
 	})
-	accountUses(t.Uses)
-	accountAliasUses(t.Uses)
-	identityUses(t.Uses)
-	managedPolicyUses(t.Uses)
-	accessKeyUses(t.Uses)
-	providerUses(t.Uses)
-	sessionUses(t.Uses)
-	awsUses(t.Uses)
-	simulationUses(t.Uses)
+	accountHandlers(t.Handlers)
+	accountAliasHandlers(t.Handlers)
+	identityHandlers(t.Handlers)
+	managedPolicyHandlers(t.Handlers)
+	accessKeyHandlers(t.Handlers)
+	providerHandlers(t.Handlers)
+	sessionHandlers(t.Handlers)
+	awsHandlers(t.Handlers)
+	simulationHandlers(t.Handlers)
 	t.Answers[questionAccessKey] = gate.Answering(answerAccessKey)
 }
 
@@ -105,7 +105,7 @@ func isPath(path string) bool {
 
 // naming declares that the operation names an identity of the given type.
 func naming(s *identityType) gate.Option {
-	return gate.Takes("IdentityName", gate.Texted(func(r *gate.Request, _, name string) error {
+	return gate.Takes("IdentityName", gate.StringParser(func(r *gate.Request, _, name string) error {
 		r.Note(s.noun+"Name", name)
 		return s.name.Refuse(s.noun+"Name", name)
 	}))
@@ -184,7 +184,7 @@ func newIdentity(r *gate.Request, s *identityType, i *kms.Identity) (*gate.Chang
 	if err := c.Absent(err, ref, "A %s with name %s already exists.", s.noun, i.Name); err != nil {
 		return nil, err
 	}
-	if err := c.Room(r, scope, s.most, "The account", s.noun+"s"); err != nil {
+	if err := c.RequireBelow(r, scope, s.most, "The account", s.noun+"s"); err != nil {
 		return nil, err
 	}
 	if i.Boundary != "" {

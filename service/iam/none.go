@@ -6,20 +6,20 @@ import (
 )
 
 // awsUses binds the operations that only AWS's clients ask for, see kms.AWSOperations.
-func awsUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpListUserTags] = gate.Reading(nil, getIdentity(user), naming(user))
-	all[kms.OpListRoleTags] = gate.Reading(nil, getIdentity(role), naming(role))
-	all[kms.OpListPolicyTags] = gate.Reading(nil, getPolicy)
-	all[kms.OpListOIDCProviderTags] = gate.Reading(nil, getProvider(kms.ProviderOIDC))
-	all[kms.OpUpdateRoleDescription] = gate.Changing(nil, updateRole, replayIdentity, gate.Tells(roleElements))
-	all[kms.OpListInstanceProfilesForRole] = gate.Reading(nil, noneOf(role), naming(role))
+func awsHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpListUserTags] = gate.Read(nil, getIdentity(user), naming(user))
+	all[kms.OpListRoleTags] = gate.Read(nil, getIdentity(role), naming(role))
+	all[kms.OpListPolicyTags] = gate.Read(nil, getPolicy)
+	all[kms.OpListOIDCProviderTags] = gate.Read(nil, getProvider(kms.ProviderOIDC))
+	all[kms.OpUpdateRoleDescription] = gate.Write(nil, updateRole, replayIdentity, gate.AuditResponse(roleElements))
+	all[kms.OpListInstanceProfilesForRole] = gate.Read(nil, noneOf(role), naming(role))
 	for _, op := range []*kms.Operation{kms.OpListMFADevices, kms.OpListSigningCertificates, kms.OpListSSHPublicKeys, kms.OpListServiceSpecificCredentials} {
-		all[op] = gate.Reading(nil, noneOfUser)
+		all[op] = gate.Read(nil, noneOfUser)
 	}
 	for _, op := range []*kms.Operation{kms.OpGetLoginProfile, kms.OpDeleteLoginProfile} {
-		all[op] = gate.Reading(nil, noPassword)
+		all[op] = gate.Read(nil, noPassword)
 	}
-	all[kms.OpListVirtualMFADevices] = gate.Reading(nil, none)
+	all[kms.OpListVirtualMFADevices] = gate.Read(nil, none)
 }
 
 // none answers that the account has nothing of the kind.

@@ -21,31 +21,31 @@ import (
 
 const typePolicy = "AWS::IAM::Policy"
 
-func managedPolicyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreatePolicy] = gate.Changing(checkCreatePolicy, createPolicy, replayManaged, gate.Tells(managedPolicyElements))
-	all[kms.OpGetPolicy] = gate.Reading(nil, getPolicy)
-	all[kms.OpListPolicies] = gate.Reading(nil, listManaged)
-	all[kms.OpDeletePolicy] = gate.Changing(nil, deletePolicy, replayManagedDone)
-	all[kms.OpCreatePolicyVersion] = gate.Changing(checkNewVersion, createVersion, replayVersion, gate.Tells(versionElements))
-	all[kms.OpGetPolicyVersion] = gate.Reading(nil, getVersion)
-	all[kms.OpListPolicyVersions] = gate.Reading(nil, listVersions)
-	all[kms.OpSetDefaultPolicyVersion] = gate.Changing(nil, setDefaultVersion, replayManagedDone)
-	all[kms.OpDeletePolicyVersion] = gate.Changing(nil, deleteVersion, replayManagedDone)
-	all[kms.OpTagPolicy] = gate.Changing(nil, tagPolicy, replayManagedDone)
-	all[kms.OpUntagPolicy] = gate.Changing(nil, untagPolicy, replayManagedDone)
-	all[kms.OpListEntitiesForPolicy] = gate.Reading(nil, policyEntities)
-	namesPolicy := gate.Has("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
+func managedPolicyHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreatePolicy] = gate.Write(checkCreatePolicy, createPolicy, replayManaged, gate.AuditResponse(managedPolicyElements))
+	all[kms.OpGetPolicy] = gate.Read(nil, getPolicy)
+	all[kms.OpListPolicies] = gate.Read(nil, listManaged)
+	all[kms.OpDeletePolicy] = gate.Write(nil, deletePolicy, replayManagedDone)
+	all[kms.OpCreatePolicyVersion] = gate.Write(checkNewVersion, createVersion, replayVersion, gate.AuditResponse(versionElements))
+	all[kms.OpGetPolicyVersion] = gate.Read(nil, getVersion)
+	all[kms.OpListPolicyVersions] = gate.Read(nil, listVersions)
+	all[kms.OpSetDefaultPolicyVersion] = gate.Write(nil, setDefaultVersion, replayManagedDone)
+	all[kms.OpDeletePolicyVersion] = gate.Write(nil, deleteVersion, replayManagedDone)
+	all[kms.OpTagPolicy] = gate.Write(nil, tagPolicy, replayManagedDone)
+	all[kms.OpUntagPolicy] = gate.Write(nil, untagPolicy, replayManagedDone)
+	all[kms.OpListEntitiesForPolicy] = gate.Read(nil, policyEntities)
+	namesPolicy := gate.ConditionKey("iam:policyarn", func(q *kms.AttachPolicyRequest) string { return q.PolicyARN })
 	for s, of := range map[*identityType]*kms.PolicyOperations{user: &kms.UserPolicyOperations, group: &kms.GroupPolicyOperations, role: &kms.RolePolicyOperations} {
-		all[of.Attach] = gate.Changing(nil, attachPolicy(s), replayDone, namesPolicy, naming(s))
-		all[of.Detach] = gate.Changing(nil, detachPolicy(s), replayDone, namesPolicy, naming(s))
-		all[of.ListAttached] = gate.Reading(nil, attachedPolicies(s), naming(s))
-		all[of.Put] = gate.Changing(checkPutInline(s), putInline(s), replayDone, naming(s))
-		all[of.Get] = gate.Reading(nil, getInline(s), naming(s))
-		all[of.Delete] = gate.Changing(nil, deleteInline(s), replayDone, naming(s))
-		all[of.List] = gate.Reading(nil, listInline(s), naming(s))
+		all[of.Attach] = gate.Write(nil, attachPolicy(s), replayDone, namesPolicy, naming(s))
+		all[of.Detach] = gate.Write(nil, detachPolicy(s), replayDone, namesPolicy, naming(s))
+		all[of.ListAttached] = gate.Read(nil, attachedPolicies(s), naming(s))
+		all[of.Put] = gate.Write(checkPutInline(s), putInline(s), replayDone, naming(s))
+		all[of.Get] = gate.Read(nil, getInline(s), naming(s))
+		all[of.Delete] = gate.Write(nil, deleteInline(s), replayDone, naming(s))
+		all[of.List] = gate.Read(nil, listInline(s), naming(s))
 		if of.PutBoundary != nil {
-			all[of.PutBoundary] = gate.Changing(nil, putBoundary(s), replayDone, gate.Has(permissionsBoundary, func(q *kms.PutBoundaryRequest) string { return q.PermissionsBoundary }), naming(s))
-			all[of.DeleteBoundary] = gate.Changing(nil, deleteBoundary(s), replayDone, naming(s))
+			all[of.PutBoundary] = gate.Write(nil, putBoundary(s), replayDone, gate.ConditionKey(permissionsBoundary, func(q *kms.PutBoundaryRequest) string { return q.PermissionsBoundary }), naming(s))
+			all[of.DeleteBoundary] = gate.Write(nil, deleteBoundary(s), replayDone, naming(s))
 		}
 	}
 }
@@ -128,7 +128,7 @@ func createPolicy(r *gate.Request, q *kms.CreatePolicyRequest) (*gate.Change, er
 	if err := c.Absent(err, ref, "A policy called %s already exists. Duplicate names are not allowed.", p.Name); err != nil {
 		return nil, err
 	}
-	if err := c.Room(r, scope, maxPolicies, "The account", "policies"); err != nil {
+	if err := c.RequireBelow(r, scope, maxPolicies, "The account", "policies"); err != nil {
 		return nil, err
 	}
 	if p.ID, err = auth.NewUniqueID(rand.Reader, "ANPA"); err != nil {

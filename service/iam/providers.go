@@ -28,22 +28,22 @@ const (
 	maxOfOneName = 2 // authorities of a trust anchor: the one in use and the one that is to replace it
 )
 
-func providerUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateOIDCProvider] = gate.Changing(nil, createOIDC, replayProvider, gate.Tells(providerElements))
-	all[kms.OpGetOIDCProvider] = gate.Reading(nil, getProvider(kms.ProviderOIDC))
-	all[kms.OpUpdateOIDCProvider] = gate.Changing(checkUpdateOIDC, updateOIDC, replayProvider)
-	all[kms.OpListOIDCProviders] = gate.Reading(nil, listOIDC)
-	all[kms.OpDeleteOIDCProvider] = gate.Changing(nil, deleteProvider(kms.ProviderOIDC), replayNoProvider)
-	all[kms.OpAddClientIDToOIDCProvider] = gate.Changing(nil, addClientID, replayNoProvider)
-	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Changing(nil, removeClientID, replayNoProvider)
-	all[kms.OpUpdateOIDCThumbprint] = gate.Changing(nil, updateThumbprint, replayNoProvider)
-	all[kms.OpTagOIDCProvider] = gate.Changing(nil, tagProvider, replayNoProvider)
-	all[kms.OpUntagOIDCProvider] = gate.Changing(nil, untagProvider, replayNoProvider)
-	all[kms.OpCreateTrustAnchor] = gate.Changing(nil, createAnchor, replayProvider, gate.Tells(trustAnchorElements))
-	all[kms.OpGetTrustAnchor] = gate.Reading(nil, getProvider(kms.ProviderTrustAnchor))
-	all[kms.OpUpdateTrustAnchor] = gate.Changing(checkUpdateAnchor, updateAnchor, replayProvider)
-	all[kms.OpListTrustAnchors] = gate.Reading(nil, listAnchors)
-	all[kms.OpDeleteTrustAnchor] = gate.Changing(nil, deleteProvider(kms.ProviderTrustAnchor), replayNoProvider)
+func providerHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateOIDCProvider] = gate.Write(nil, createOIDC, replayProvider, gate.AuditResponse(providerElements))
+	all[kms.OpGetOIDCProvider] = gate.Read(nil, getProvider(kms.ProviderOIDC))
+	all[kms.OpUpdateOIDCProvider] = gate.Write(checkUpdateOIDC, updateOIDC, replayProvider)
+	all[kms.OpListOIDCProviders] = gate.Read(nil, listOIDC)
+	all[kms.OpDeleteOIDCProvider] = gate.Write(nil, deleteProvider(kms.ProviderOIDC), replayNoProvider)
+	all[kms.OpAddClientIDToOIDCProvider] = gate.Write(nil, addClientID, replayNoProvider)
+	all[kms.OpRemoveClientIDFromOIDCProvider] = gate.Write(nil, removeClientID, replayNoProvider)
+	all[kms.OpUpdateOIDCThumbprint] = gate.Write(nil, updateThumbprint, replayNoProvider)
+	all[kms.OpTagOIDCProvider] = gate.Write(nil, tagProvider, replayNoProvider)
+	all[kms.OpUntagOIDCProvider] = gate.Write(nil, untagProvider, replayNoProvider)
+	all[kms.OpCreateTrustAnchor] = gate.Write(nil, createAnchor, replayProvider, gate.AuditResponse(trustAnchorElements))
+	all[kms.OpGetTrustAnchor] = gate.Read(nil, getProvider(kms.ProviderTrustAnchor))
+	all[kms.OpUpdateTrustAnchor] = gate.Write(checkUpdateAnchor, updateAnchor, replayProvider)
+	all[kms.OpListTrustAnchors] = gate.Read(nil, listAnchors)
+	all[kms.OpDeleteTrustAnchor] = gate.Write(nil, deleteProvider(kms.ProviderTrustAnchor), replayNoProvider)
 }
 
 // providerName returns the name of a provider that a request names by its ARN or name.
@@ -121,7 +121,7 @@ func newProvider(r *gate.Request, p *kms.Provider) (*gate.Change, error) {
 	if err := c.Absent(err, ref, "The %s %s exists already.", p.Type, p.Name); err != nil {
 		return nil, err
 	}
-	if err := c.Room(r, scope, maxProviders, "The account", "identity providers"); err != nil {
+	if err := c.RequireBelow(r, scope, maxProviders, "The account", "identity providers"); err != nil {
 		return nil, err
 	}
 	c.Answer = providerAnswer(r, p)
@@ -190,7 +190,7 @@ func issuerName(url string) string {
 }
 
 // takeIssuer takes the members that say who the issuer is and how its keys are known.
-func takeIssuer(r *gate.Request, m *validate.Member, _ reflect.Value) error {
+func takeIssuer(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.CreateOIDCProviderRequest)
 	r.Note("url", kms.Printable(q.URL))
 	return cmp.Or(checkOIDC(r, &kms.Provider{URL: q.URL, Audiences: q.ClientIDList, CA: q.CACertificate, Keys: q.JWKS}), wholeBundle(q.CACertificate))
@@ -261,7 +261,7 @@ func mayReplace(r *gate.Request, p *kms.Provider, remove, create *kms.Operation)
 	if err != nil {
 		return err
 	}
-	return r.Allow(&auth.Query{Action: create.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Asks: &kms.CreateOIDCProviderRequest{Tags: p.Tags}})
+	return r.Allow(&auth.Query{Action: create.Action, Resource: arn, ResourceAccount: p.Account}, gate.Facts{Message: &kms.CreateOIDCProviderRequest{Tags: p.Tags}})
 }
 
 func updateOIDC(r *gate.Request, q *kms.UpdateOIDCProviderRequest) (*gate.Change, error) {
@@ -317,7 +317,7 @@ func untagProvider(r *gate.Request, q *kms.UntagProviderRequest) (*gate.Change, 
 }
 
 // takeMappings refuses what maps no certificate to a role, and notes the others.
-func takeMappings(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeMappings(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	all := v.Interface().([]kms.CertificateMapping)
 	if err := m.Shape.Length(m.Name, len(all)); err != nil {
 		return err

@@ -36,13 +36,13 @@ const (
 	tagSession = "sts:TagSession" // what a trust policy allows besides, for a session with tags
 )
 
-func sessionUses(all map[*kms.Operation]*gate.Use) {
+func sessionHandlers(all map[*kms.Operation]*gate.Handler) {
 	l := &logins{fairqueue.NewTurns(64, 8), fairqueue.NewTurns(64, 4)}
-	all[kms.OpAssumeRole] = gate.Reading(nil, assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
-	all[kms.OpAssumeRoleWithWebIdentity] = gate.Reading(nil, l.assumeRole, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements))
-	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Reading(nil, l.finishSignIn, gate.Lasting, gate.Asks(ofAssumeRole), gate.Tells(sessionElements)))
-	all[kms.OpBeginSignIn] = gate.Reading(nil, l.beginSignIn)
-	all[kms.OpGetSessionToken] = gate.Reading(nil, getSessionToken, gate.Lasting, gate.Tells(tokenElements))
+	all[kms.OpAssumeRole] = gate.Read(nil, assumeRole, gate.Lasting, gate.RequestConditions(ofAssumeRole), gate.AuditResponse(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity] = gate.Read(nil, l.assumeRole, gate.Lasting, gate.RequestConditions(ofAssumeRole), gate.AuditResponse(sessionElements))
+	all[kms.OpAssumeRoleWithWebIdentity].Or(gate.Read(nil, l.finishSignIn, gate.Lasting, gate.RequestConditions(ofAssumeRole), gate.AuditResponse(sessionElements)))
+	all[kms.OpBeginSignIn] = gate.Read(nil, l.beginSignIn)
+	all[kms.OpGetSessionToken] = gate.Read(nil, getSessionToken, gate.Lasting, gate.AuditResponse(tokenElements))
 }
 
 // ofAssumeRole are the condition keys of every session that is asked for, see Facts.Asks.
@@ -97,7 +97,7 @@ func takeRole(r *gate.Request, member, arn string) error {
 }
 
 // takeSessionName takes no name of a client certificate that asks for its own role: it has one, the serial number.
-func takeSessionName(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeSessionName(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if v.String() == "" && isCertificates(r, gate.MemberOf[string](r.Call.Request, "RoleARN")) {
 		return nil
 	}
@@ -127,7 +127,7 @@ func parseRole(r *gate.Request, arn string) (account, name string, err error) {
 	return "", "", kms.Errorf(kms.CodeInvalidARN, "%s is not the ARN of a role.", kms.Printable(arn))
 }
 
-func takeTransitive(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeTransitive(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	keys := v.Interface().([]string)
 	if err := checkTransitive(r.Call.Request.(*kms.AssumeRoleRequest).Tags, keys); err != nil {
 		return err
@@ -199,7 +199,7 @@ func mayAssume(r *gate.Request, i *catalog.Identity, action string, asks *kms.As
 	if i.TrustPolicy() == nil {
 		return r.Denied(action, i.ARN(r.Partition))
 	}
-	return r.Allow(assumption(r, i, action), gate.Facts{Asks: asks, Tags: i.Tags})
+	return r.Allow(assumption(r, i, action), gate.Facts{Message: asks, Tags: i.Tags})
 }
 
 func assumption(r *gate.Request, i *catalog.Identity, action string) *auth.Query {
@@ -356,7 +356,7 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 		if action == tagSession && len(asks.Tags) == 0 {
 			break
 		}
-		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()}, gate.Facts{Asks: asks, Tags: i.Tags, Known: web})
+		err := r.Allow(&auth.Query{Action: action, Resource: w.role, ResourceAccount: account, Policy: i.TrustPolicy()}, gate.Facts{Message: asks, Tags: i.Tags, Known: web})
 		if kms.CodeOf(err) == kms.CodeAccessDenied {
 			return nil, refused("The trust policy of %s does not allow %s to %s's subject %+.100q.", i.Name, action, p.Name, claims.Subject)
 		}

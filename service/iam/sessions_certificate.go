@@ -21,7 +21,7 @@ func isCertificates(r *gate.Request, roleARN string) bool {
 // allows it does not matter. The trust policy sees the trust anchor, as it did when it let the certificate in.
 func deniesLasting(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
 	q.RoleSessionName = r.Principal.Session.Name
-	err := r.Allow(assumption(r, i, "sts:AssumeRole"), gate.Facts{Tags: i.Tags, Asks: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
+	err := r.Allow(assumption(r, i, "sts:AssumeRole"), gate.Facts{Tags: i.Tags, Message: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
 	return r.Effect == policy.ExplicitDeny || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
 }
 

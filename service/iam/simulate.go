@@ -17,9 +17,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func simulationUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpSimulatePrincipalPolicy] = gate.Reading(nil, simulate)
-	all[kms.OpWhoCan] = gate.Reading(nil, whoCan)
+func simulationHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpSimulatePrincipalPolicy] = gate.Read(nil, simulate)
+	all[kms.OpWhoCan] = gate.Read(nil, whoCan)
 }
 
 // readsPolicy is what the caller has to be allowed with a key that a simulation is about: it tells what the key's policy
@@ -29,7 +29,7 @@ const readsPolicy = "kms:GetKeyPolicy"
 const maxWhoCan = 1000 // grants
 
 // takeSimulatedContext takes what there is to a question beside who does what.
-func takeSimulatedContext(r *gate.Request, m *validate.Member, _ reflect.Value) error {
+func takeSimulatedContext(r *gate.Request, m *validate.Field, _ reflect.Value) error {
 	q := r.Call.Request.(*kms.SimulateRequest)
 	r.Note("resource", kms.Printable(q.Resource))
 	if len(q.Context) > m.Shape.Most || len(q.Resource) > 2048 {
@@ -58,7 +58,7 @@ func simulate(r *gate.Request, q *kms.SimulateRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.Another(); err != nil { // the door of IAM asks a hundred times for one caller
+	if _, err := r.NextItem(); err != nil { // the door of IAM asks a hundred times for one caller
 		return nil, err
 	}
 	v, err := verdict(r, p, q.PrincipalARN, q.Action, k, resource, q.Context)
@@ -111,7 +111,7 @@ func verdict(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.
 	r.Principal, r.Guarding = p, false
 	defer func() { r.Principal, r.Guarding = caller, guarding }()
 	op := operationOf(action)
-	f := gate.Facts{Request: r, Of: r.Uses[op], Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k, Simulated: true, Given: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
+	f := gate.Facts{Request: r, Handler: r.Handlers[op], Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k, Simulated: true, Given: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
 	q := auth.Query{Principal: p, Operation: op, Action: op.Action, Resource: resource, ResourceAccount: p.Account}
 	if k != nil {
 		f.Owner, q.ResourceAccount = k.Scope.Account, k.Scope.Account
@@ -213,7 +213,7 @@ func whoCan(r *gate.Request, q *kms.WhoCanRequest) (any, error) {
 	shown, next := paging.Cut(p, r.View.Everybody(k.Scope.Account, p.After, p.Read), place)
 	answer := &kms.WhoCanAnswer{Allowed: []kms.Verdict{}}
 	for n, i := range shown {
-		goOn, err := r.Another()
+		goOn, err := r.NextItem()
 		if err != nil {
 			return nil, err
 		}

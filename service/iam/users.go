@@ -11,24 +11,24 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func identityUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateUser] = gate.Changing(nil, createUser, replayIdentity, gate.Tells(userElements),
-		gate.Has(permissionsBoundary, func(q *kms.CreateUserRequest) string { return q.PermissionsBoundary }))
-	all[kms.OpListUsers] = gate.Reading(nil, listUsers)
-	all[kms.OpGetUser] = gate.Reading(nil, getUser)
-	all[kms.OpGetRole] = gate.Reading(nil, getIdentity(role), naming(role))
-	all[kms.OpCreateGroup] = gate.Changing(nil, createGroup, replayIdentity, gate.Tells(groupElements))
-	all[kms.OpListGroups] = gate.Reading(nil, listGroups)
-	all[kms.OpGetGroup] = gate.Reading(nil, getGroup)
-	all[kms.OpAddUserToGroup] = gate.Changing(nil, addUserToGroup, replayMembership)
-	all[kms.OpRemoveUserFromGroup] = gate.Changing(nil, removeUserFromGroup, replayMembership)
-	all[kms.OpListGroupsForUser] = gate.Reading(nil, groupsOfUser, naming(user))
-	all[kms.OpCreateRole] = gate.Changing(checkCreateRole, createRole, replayIdentity, gate.Tells(roleElements),
-		gate.Has(permissionsBoundary, func(q *kms.CreateRoleRequest) string { return q.PermissionsBoundary }))
-	all[kms.OpListRoles] = gate.Reading(nil, listRoles)
-	all[kms.OpUpdateRole] = gate.Changing(nil, updateRole, replayIdentity)
-	all[kms.OpUpdateAssumeRolePolicy] = gate.Changing(checkTrust, updateTrust, replayIdentity)
-	all[kms.OpRevokeSessions] = gate.Changing(nil, revokeSessions, replayIdentity)
+func identityHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateUser] = gate.Write(nil, createUser, replayIdentity, gate.AuditResponse(userElements),
+		gate.ConditionKey(permissionsBoundary, func(q *kms.CreateUserRequest) string { return q.PermissionsBoundary }))
+	all[kms.OpListUsers] = gate.Read(nil, listUsers)
+	all[kms.OpGetUser] = gate.Read(nil, getUser)
+	all[kms.OpGetRole] = gate.Read(nil, getIdentity(role), naming(role))
+	all[kms.OpCreateGroup] = gate.Write(nil, createGroup, replayIdentity, gate.AuditResponse(groupElements))
+	all[kms.OpListGroups] = gate.Read(nil, listGroups)
+	all[kms.OpGetGroup] = gate.Read(nil, getGroup)
+	all[kms.OpAddUserToGroup] = gate.Write(nil, addUserToGroup, replayMembership)
+	all[kms.OpRemoveUserFromGroup] = gate.Write(nil, removeUserFromGroup, replayMembership)
+	all[kms.OpListGroupsForUser] = gate.Read(nil, groupsOfUser, naming(user))
+	all[kms.OpCreateRole] = gate.Write(checkCreateRole, createRole, replayIdentity, gate.AuditResponse(roleElements),
+		gate.ConditionKey(permissionsBoundary, func(q *kms.CreateRoleRequest) string { return q.PermissionsBoundary }))
+	all[kms.OpListRoles] = gate.Read(nil, listRoles)
+	all[kms.OpUpdateRole] = gate.Write(nil, updateRole, replayIdentity)
+	all[kms.OpUpdateAssumeRolePolicy] = gate.Write(checkTrust, updateTrust, replayIdentity)
+	all[kms.OpRevokeSessions] = gate.Write(nil, revokeSessions, replayIdentity)
 	for _, one := range []struct {
 		s                  *identityType
 		remove, tag, untag *kms.Operation
@@ -37,10 +37,10 @@ func identityUses(all map[*kms.Operation]*gate.Use) {
 		{group, kms.OpDeleteGroup, nil, nil},
 		{role, kms.OpDeleteRole, kms.OpTagRole, kms.OpUntagRole},
 	} {
-		all[one.remove] = gate.Changing(nil, deleteIdentity(one.s), replayDone, naming(one.s))
+		all[one.remove] = gate.Write(nil, deleteIdentity(one.s), replayDone, naming(one.s))
 		if one.tag != nil {
-			all[one.tag] = gate.Changing(nil, tagIdentity(one.s), replayDone, naming(one.s))
-			all[one.untag] = gate.Changing(nil, untagIdentity(one.s), replayDone, naming(one.s))
+			all[one.tag] = gate.Write(nil, tagIdentity(one.s), replayDone, naming(one.s))
+			all[one.untag] = gate.Write(nil, untagIdentity(one.s), replayDone, naming(one.s))
 		}
 	}
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func aliasUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateAlias] = gate.Changing(nil, createAlias, gate.Replay(replayedAlias, aliasAnswer))
-	all[kms.OpUpdateAlias] = gate.Changing(nil, updateAlias, gate.Replay(replayedAlias, aliasAnswer))
-	all[kms.OpDeleteAlias] = gate.Changing(nil, deleteAlias, gate.Replay(replayedAlias, gate.Nothing))
-	all[kms.OpListAliases] = gate.Reading(nil, listAliases)
+func aliasHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateAlias] = gate.Write(nil, createAlias, gate.Replay(replayedAlias, aliasAnswer))
+	all[kms.OpUpdateAlias] = gate.Write(nil, updateAlias, gate.Replay(replayedAlias, aliasAnswer))
+	all[kms.OpDeleteAlias] = gate.Write(nil, deleteAlias, gate.Replay(replayedAlias, gate.Nothing))
+	all[kms.OpListAliases] = gate.Read(nil, listAliases)
 }
 
 func aliasEntry(r *gate.Request, a *kms.Alias) kms.AliasEntry {
@@ -44,7 +44,7 @@ func takeAliasName(r *gate.Request, member, name string) error {
 }
 
 // takeTarget refuses targets that are aliases.
-func takeTarget(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeTarget(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	var err error
 	if r.Key, err = r.ParseKey(v.String()); err != nil {
 		return err
@@ -89,7 +89,7 @@ func nameNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name stri
 	}
 	key := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), Raw: raw}
 	q := auth.Query{Action: kms.OpCreateAlias.Action, Resource: kms.ARN(r.Partition, r.Scope, name), ResourceAccount: k.Scope.Account}
-	f := gate.Facts{Of: r.Uses[kms.OpCreateAlias], Asks: &kms.CreateAliasRequest{AliasName: name, TargetKeyID: k.ID}, Alias: name}
+	f := gate.Facts{Handler: r.Handlers[kms.OpCreateAlias], Message: &kms.CreateAliasRequest{AliasName: name, TargetKeyID: k.ID}, Alias: name}
 	if err := r.Allow(&q, f); err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func writeAlias(r *gate.Request, c *gate.Change, alias *kms.Alias, k *catalog.Ke
 	ids := r.View.IDs()
 	scope := ids.AliasesOf(k.Scope, k.ID)
 	if another {
-		if err := c.Room(r, scope, gate.MaxAliasesOfKey, "The key "+k.ARN, "aliases"); err != nil {
+		if err := c.RequireBelow(r, scope, gate.MaxAliasesOfKey, "The key "+k.ARN, "aliases"); err != nil {
 			return nil, err
 		}
 	}

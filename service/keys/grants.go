@@ -19,17 +19,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func grantUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateGrant] = gate.Changing(checkCreateGrant, createGrant, replayGrant, gate.Asks(ofGrant), gate.Within(narrower), gate.Tells(grantElements))
-	all[kms.OpListGrants] = gate.Reading(nil, listGrants, gate.Knows(ofGrants))
-	all[kms.OpListRetirableGrants] = gate.Reading(nil, listRetirable)
-	all[kms.OpRetireGrant] = gate.Changing(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.Nothing))
-	all[kms.OpRevokeGrant] = gate.Changing(nil, revokeGrant, gate.Replay(replayedGrant, gate.Nothing), gate.Knows(ofGrants))
+func grantHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateGrant] = gate.Write(checkCreateGrant, createGrant, replayGrant, gate.RequestConditions(ofGrant), gate.Within(narrower), gate.AuditResponse(grantElements))
+	all[kms.OpListGrants] = gate.Read(nil, listGrants, gate.Conditions(ofGrants))
+	all[kms.OpListRetirableGrants] = gate.Read(nil, listRetirable)
+	all[kms.OpRetireGrant] = gate.Write(checkRetireGrant, retireGrant, gate.Replay(replayedGrant, gate.Nothing))
+	all[kms.OpRevokeGrant] = gate.Write(nil, revokeGrant, gate.Replay(replayedGrant, gate.Nothing), gate.Conditions(ofGrants))
 }
 
 // ofGrants is for a key of conditions that is about AWS's own services.
 func ofGrants(f *gate.Facts, name string) (policy.Values, bool) {
-	if f.Asks == nil { // a simulation knows what it is given
+	if f.Message == nil { // a simulation knows what it is given
 		return policy.Values{}, false
 	}
 	return gate.When(name, "kms:grantisforawsresource", "false")
@@ -156,7 +156,7 @@ func createGrant(r *gate.Request, q *kms.CreateGrantRequest) (*gate.Change, erro
 		g = body // the same name and parameters: the same grant
 		c.Guard(r.View.Guard(ref))
 	} else {
-		if err := c.Room(r, scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
+		if err := c.RequireBelow(r, scope, maxGrantsOfKey, "The key "+k.ARN, "grants"); err != nil {
 			return nil, err
 		}
 		c.Guard(catalog.Absent(ref))

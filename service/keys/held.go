@@ -34,8 +34,8 @@ func (w wait) end(c fsm.Clock) (at int64, allowed bool) {
 
 // isOver reports, on the leader, whether the wait was waited out or a person has agreed to its end.
 func (w wait) isOver(r *gate.Request) bool {
-	at, allowed := w.end(r.Replica.Seen(r.View.State()))
-	return allowed && r.LogNow() >= at && r.Replica.Due(at)
+	at, allowed := w.end(r.Node.Seen(r.View.State()))
+	return allowed && r.LogNow() >= at && r.Node.Due(at)
 }
 
 // windowEnd returns the end of a waiting period that begins now. Clocks that are behind for a moment do not shorten

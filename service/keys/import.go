@@ -22,10 +22,10 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func importUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetParametersForImport] = gate.Reading(nil, importParameters, gate.Asks(ofImportParameters))
-	all[kms.OpImportKeyMaterial] = gate.Changing(checkImport, importMaterial, replayImport, gate.Asks(ofImport), gate.Tells(materialElements))
-	all[kms.OpDeleteImportedKeyMaterial] = gate.Changing(nil, deleteImported, replayUnimport, gate.Tells(materialElements))
+func importHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGetParametersForImport] = gate.Read(nil, importParameters, gate.RequestConditions(ofImportParameters))
+	all[kms.OpImportKeyMaterial] = gate.Write(checkImport, importMaterial, replayImport, gate.RequestConditions(ofImport), gate.AuditResponse(materialElements))
+	all[kms.OpDeleteImportedKeyMaterial] = gate.Write(nil, deleteImported, replayUnimport, gate.AuditResponse(materialElements))
 }
 
 func ofImportParameters(_ *gate.Facts, q *kms.GetParametersForImportRequest, name string) (policy.Values, bool) {
@@ -176,8 +176,8 @@ func importMaterial(r *gate.Request, q *kms.ImportKeyMaterialRequest) (*gate.Cha
 	var expires int64
 	if q.ValidTo != nil {
 		expires = q.ValidTo.UnixMilli()
-		if now := r.LogNow(); expires <= now || expires > now+maxMaterialYears*day {
-			return nil, kms.Errorf(kms.CodeValidation, "ValidTo must be in the future and within %d days.", maxMaterialYears)
+		if now := r.LogNow(); expires <= now || expires > now+maxMaterialDays*day {
+			return nil, kms.Errorf(kms.CodeValidation, "ValidTo must be in the future and within %d days.", maxMaterialDays)
 		}
 	}
 	plain, err := unwrap(r, k, q)

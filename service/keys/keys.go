@@ -19,51 +19,51 @@ import (
 
 // Bind binds what acts on keys, and on what belongs to them.
 func Bind(t *gate.Table) {
-	maps.Copy(t.Takers, map[string]gate.Taker{
+	maps.Copy(t.Parsers, map[string]gate.FieldParser{
 		"TargetKey":      takeTarget,
 		"KeyPolicy":      takeKeyPolicy,
-		"KeyPolicyName":  gate.Texted(takeKeyPolicyName),
-		"Region":         gate.Texted(takeRegion),
-		"AliasName":      gate.Texted(takeAliasName),
-		"Principal":      gate.Texted(takePrincipal),
-		"GrantOrGrantee": gate.Texted(takeGrantOrGrantee),
+		"KeyPolicyName":  gate.StringParser(takeKeyPolicyName),
+		"Region":         gate.StringParser(takeRegion),
+		"AliasName":      gate.StringParser(takeAliasName),
+		"Principal":      gate.StringParser(takePrincipal),
+		"GrantOrGrantee": gate.StringParser(takeGrantOrGrantee),
 	})
-	keyUses(t.Uses)
-	releaseUses(t.Uses)
-	aliasUses(t.Uses)
-	tagUses(t.Uses)
-	policyUses(t.Uses)
-	grantUses(t.Uses)
-	rotationUses(t.Uses)
-	importUses(t.Uses)
-	regionUses(t.Uses)
-	storeUses(t.Uses)
-	transitUses(t.Uses)
+	keyHandlers(t.Handlers)
+	releaseHandlers(t.Handlers)
+	aliasHandlers(t.Handlers)
+	tagHandlers(t.Handlers)
+	policyHandlers(t.Handlers)
+	grantHandlers(t.Handlers)
+	rotationHandlers(t.Handlers)
+	importHandlers(t.Handlers)
+	regionHandlers(t.Handlers)
+	storeHandlers(t.Handlers)
+	transitHandlers(t.Handlers)
 	t.Answers[questionUsage] = gate.Answering(answerUsage)
 }
 
 // AWS KMS's limits on stored resources. Limits on a single request are in package check.
 const (
-	maxKeyText       = 40 << 10  // bytes of description and tags
-	maxAllText       = 112 << 10 // of a key in all its regions together
-	maxKeyRegions    = 8
-	maxGrantsOfKey   = 50_000
-	maxOnDemand      = 25
-	defaultRotation  = 365
-	maxMaterialYears = 365 // days that imported material may live
+	maxKeyText      = 40 << 10  // bytes of description and tags
+	maxAllText      = 112 << 10 // of a key in all its regions together
+	maxKeyRegions   = 8
+	maxGrantsOfKey  = 50_000
+	maxOnDemand     = 25
+	defaultRotation = 365
+	maxMaterialDays = 365 // days that imported material may live
 )
 
-func keyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateKey] = gate.Changing(checkCreateKey, createKey, replayKey, gate.Asks(ofCreateKey), gate.Tells(createdKeyElements))
-	all[kms.OpDescribeKey] = gate.Reading(nil, DescribeKey, Makes("kms:DescribeKey"))
-	all[kms.OpGetKeyLastUsage] = gate.Reading(nil, lastUsage)
-	all[kms.OpListKeys] = gate.Reading(nil, listKeys)
-	all[kms.OpSearchKeys] = gate.Reading(checkSearchKeys, searchKeys)
-	all[kms.OpEnableKey] = gate.Changing(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
-	all[kms.OpDisableKey] = gate.Changing(nil, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Knows(trailingDays))
-	all[kms.OpUpdateKeyDescription] = gate.Changing(nil, updateDescription, replayKey)
-	all[kms.OpScheduleKeyDeletion] = gate.Changing(nil, scheduleDeletion, replayDeletion, gate.Knows(ofDeletion), gate.Tells(deletionElements))
-	all[kms.OpCancelKeyDeletion] = gate.Changing(nil, cancelDeletion, replayKey)
+func keyHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateKey] = gate.Write(checkCreateKey, createKey, replayKey, gate.RequestConditions(ofCreateKey), gate.AuditResponse(createdKeyElements))
+	all[kms.OpDescribeKey] = gate.Read(nil, DescribeKey, Makes("kms:DescribeKey"))
+	all[kms.OpGetKeyLastUsage] = gate.Read(nil, lastUsage)
+	all[kms.OpListKeys] = gate.Read(nil, listKeys)
+	all[kms.OpSearchKeys] = gate.Read(checkSearchKeys, searchKeys)
+	all[kms.OpEnableKey] = gate.Write(nil, setState(kms.StateEnabled, "key.enabled"), replayKey)
+	all[kms.OpDisableKey] = gate.Write(nil, setState(kms.StateDisabled, "key.disabled"), replayKey, gate.Conditions(trailingDays))
+	all[kms.OpUpdateKeyDescription] = gate.Write(nil, updateDescription, replayKey)
+	all[kms.OpScheduleKeyDeletion] = gate.Write(nil, scheduleDeletion, replayDeletion, gate.Conditions(ofDeletion), gate.AuditResponse(deletionElements))
+	all[kms.OpCancelKeyDeletion] = gate.Write(nil, cancelDeletion, replayKey)
 }
 
 func ofCreateKey(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Values, bool) {
@@ -86,7 +86,7 @@ func ofCreateKey(_ *gate.Facts, q *kms.CreateKeyRequest, name string) (policy.Va
 }
 
 func ofDeletion(f *gate.Facts, name string) (policy.Values, bool) {
-	if q, ok := f.Asks.(*kms.ScheduleKeyDeletionRequest); ok && name == "kms:schedulekeydeletionpendingwindowindays" {
+	if q, ok := f.Message.(*kms.ScheduleKeyDeletionRequest); ok && name == "kms:schedulekeydeletionpendingwindowindays" {
 		return policy.One(strconv.Itoa(gate.OrElse(q.PendingWindowInDays, defaultWindow))), true
 	}
 	return trailingDays(f, name)
@@ -310,7 +310,7 @@ func newMaterialID() string {
 func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
-	if err := c.Room(r, keys, r.MaxKeys, "The account", "keys"); err != nil {
+	if err := c.RequireBelow(r, keys, r.MaxKeys, "The account", "keys"); err != nil {
 		return err
 	}
 	if err := writeKey(r, c, k); err != nil {

@@ -20,13 +20,13 @@ var managedName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
 // Makes declares that the operation creates a managed alias's key on first use, if the caller may perform action on that key.
 func Makes(action string) gate.Option {
-	return func(u *gate.Use) {
+	return func(u *gate.Handler) {
 		u.First = func(r *gate.Request, alias string, refusal error) error {
 			name, managed := strings.CutPrefix(alias, kms.ManagedAliasPrefix)
 			if !managed || !managedName.MatchString(name) {
 				return refusal
 			}
-			return &gate.Unmade{Refusal: refusal, Make: func(ctx context.Context) error { return makeManaged(r, ctx, action, alias) }}
+			return &gate.NeedsCreate{Refusal: refusal, Make: func(ctx context.Context) error { return makeManaged(r, ctx, action, alias) }}
 		}
 	}
 }
@@ -36,7 +36,7 @@ func Makes(action string) gate.Option {
 func Managed(r *gate.Request, alias string) (*catalog.Key, error) {
 	k, _, err := r.LookUp(r.Scope, kms.KeyRef{Alias: alias})
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = &gate.Unmade{Refusal: err, Make: func(ctx context.Context) error { return makeManaged(r, ctx, "", alias) }}
+		err = &gate.NeedsCreate{Refusal: err, Make: func(ctx context.Context) error { return makeManaged(r, ctx, "", alias) }}
 	}
 	return k, err
 }
@@ -61,7 +61,7 @@ func managedKey(r *gate.Request, action, alias string) (*gate.Change, error) {
 	ids := r.View.IDs()
 	managed := ids.ManagedOf(k.Scope)
 	c := &gate.Change{Event: "key.created", Answer: Metadata(r, k)}
-	if err := c.Room(r, managed, maxManaged, "The account", "managed keys in this region"); err != nil {
+	if err := c.RequireBelow(r, managed, maxManaged, "The account", "managed keys in this region"); err != nil {
 		return nil, err
 	}
 	c.Guard(catalog.Absent(ids.Alias(k.Scope, alias)))

@@ -15,12 +15,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func policyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetKeyPolicy] = gate.Reading(nil, getKeyPolicy)
-	all[kms.OpPutKeyPolicy] = gate.Changing(nil, putKeyPolicy, replayPolicy, gate.Asks(ofPutPolicy))
-	all[kms.OpListKeyPolicies] = gate.Reading(checkKeyList("Page1000"), listPolicies)
-	all[kms.OpResetKeyPolicy] = gate.Changing(nil, resetKeyPolicy, gate.Replay(replayedReset, resetAnswer), gate.Fresh)
-	all[kms.OpListLockedKeys] = gate.Reading(nil, listLockedKeys)
+func policyHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGetKeyPolicy] = gate.Read(nil, getKeyPolicy)
+	all[kms.OpPutKeyPolicy] = gate.Write(nil, putKeyPolicy, replayPolicy, gate.RequestConditions(ofPutPolicy))
+	all[kms.OpListKeyPolicies] = gate.Read(checkKeyList("Page1000"), listPolicies)
+	all[kms.OpResetKeyPolicy] = gate.Write(nil, resetKeyPolicy, gate.Replay(replayedReset, resetAnswer), gate.Fresh)
+	all[kms.OpListLockedKeys] = gate.Read(nil, listLockedKeys)
 }
 
 func ofPutPolicy(_ *gate.Facts, q *kms.PutKeyPolicyRequest, name string) (policy.Values, bool) {
@@ -42,7 +42,7 @@ func defaultPolicy(r *gate.Request) string {
 }
 
 // takeKeyPolicy refuses a document that is no key policy, naming the place where it is wrong.
-func takeKeyPolicy(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeKeyPolicy(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	document := kms.PolicyDocument(v.String())
 	switch {
 	case document == "":
@@ -102,7 +102,7 @@ func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
 	arn := kms.ARN(r.Partition, k.Scope, "key/"+k.ID)
 	for _, r.Principal = range []*auth.Principal{caller, root} {
 		err := r.Allow(&auth.Query{Action: "kms:PutKeyPolicy", Resource: arn, ResourceAccount: k.Scope.Account, Key: true, Policy: d},
-			gate.Facts{Of: r.Uses[kms.OpPutKeyPolicy], Asks: &kms.PutKeyPolicyRequest{KeyID: arn}, Key: &catalog.Key{Key: *k, ARN: arn, Raw: raw}, Region: k.Scope.Region})
+			gate.Facts{Handler: r.Handlers[kms.OpPutKeyPolicy], Message: &kms.PutKeyPolicyRequest{KeyID: arn}, Key: &catalog.Key{Key: *k, ARN: arn, Raw: raw}, Region: k.Scope.Region})
 		if err == nil {
 			return true
 		}

@@ -16,10 +16,10 @@ import (
 // records. Each has its own state, policy, aliases, grants, tags and description; what they share is
 // written for all of them in one transaction, which guards all of them.
 
-func regionUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpReplicateKey] = gate.Changing(nil, replicateKey, replayReplicate, gate.Asks(ofReplicate), gate.Tells(replicaElements))
-	all[kms.OpUpdatePrimaryRegion] = gate.Changing(nil, updatePrimaryRegion, replayKey,
-		gate.Has("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string { return q.PrimaryRegion }))
+func regionHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpReplicateKey] = gate.Write(nil, replicateKey, replayReplicate, gate.RequestConditions(ofReplicate), gate.AuditResponse(replicaElements))
+	all[kms.OpUpdatePrimaryRegion] = gate.Write(nil, updatePrimaryRegion, replayKey,
+		gate.ConditionKey("kms:primaryregion", func(q *kms.UpdatePrimaryRegionRequest) string { return q.PrimaryRegion }))
 }
 
 func ofReplicate(_ *gate.Facts, q *kms.ReplicateKeyRequest, name string) (policy.Values, bool) {

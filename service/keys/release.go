@@ -18,9 +18,9 @@ import (
 // maxHeld is how many keys an answer names.
 const maxHeld = 1000
 
-func releaseUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpRelease] = gate.Acting(nil, release, gate.Tells(releaseElements))
-	all[kms.OpReleaseRestored] = gate.Acting(nil, releaseRestored)
+func releaseHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpRelease] = gate.Admin(nil, release, gate.AuditResponse(releaseElements))
+	all[kms.OpReleaseRestored] = gate.Admin(nil, releaseRestored)
 }
 
 func releaseElements(_ *gate.Request, a *ceremony.ReleaseAnswer) []audit.Pair {
@@ -65,7 +65,7 @@ func releaseRestored(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, u
 
 // heldNow says what a release at now would let go on.
 func heldNow(r *gate.Request, now int64) *ceremony.ReleaseAnswer {
-	held := Held(r.View, r.Replica.Seen(r.View.State()), now, math.MaxInt)
+	held := Held(r.View, r.Node.Seen(r.View.State()), now, math.MaxInt)
 	a := &ceremony.ReleaseAnswer{Held: len(held), Now: kms.Time(now)}
 	a.Keys = append([]ceremony.HeldKey{}, held[:min(len(held), maxHeld)]...)
 	list := sha256.New()

@@ -94,7 +94,7 @@ func getResources(r *gate.Request, q *kms.GetResourcesRequest) (any, error) {
 			break
 		}
 		if len(k.Tags) > 0 && matches(q.TagFilters, k.Tags) {
-			goOn, err := r.Another()
+			goOn, err := r.NextItem()
 			if err != nil {
 				return nil, err
 			}
@@ -151,7 +151,7 @@ func openResources(r *gate.Request, token string) (last [16]byte, err error) {
 func listedResources(r *gate.Request, arns []string) (any, error) {
 	answer := &kms.GetResourcesAnswer{ResourceTagMappingList: []kms.ResourceTagMapping{}}
 	for _, arn := range slices.Compact(slices.Sorted(slices.Values(arns))) {
-		if goOn, err := r.Another(); err != nil || !goOn {
+		if goOn, err := r.NextItem(); err != nil || !goOn {
 			return nil, cmp.Or(err, gate.ErrWork())
 		}
 		ref, err := r.ParseKey(arn)

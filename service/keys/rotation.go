@@ -14,12 +14,12 @@ import (
 	"github.com/lockstep-kms/lockstep/service/paging"
 )
 
-func rotationUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpEnableKeyRotation] = gate.Changing(nil, enableRotation, gate.Replay(replayedKey, rotation), gate.Asks(ofRotation))
-	all[kms.OpDisableKeyRotation] = gate.Changing(nil, disableRotation, gate.Replay(replayedKey, rotation))
-	all[kms.OpRotateKeyOnDemand] = gate.Changing(nil, rotateOnDemand, replayKey)
-	all[kms.OpGetKeyRotationStatus] = gate.Reading(nil, rotationStatus)
-	all[kms.OpListKeyRotations] = gate.Reading(nil, listRotations)
+func rotationHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpEnableKeyRotation] = gate.Write(nil, enableRotation, gate.Replay(replayedKey, rotation), gate.RequestConditions(ofRotation))
+	all[kms.OpDisableKeyRotation] = gate.Write(nil, disableRotation, gate.Replay(replayedKey, rotation))
+	all[kms.OpRotateKeyOnDemand] = gate.Write(nil, rotateOnDemand, replayKey)
+	all[kms.OpGetKeyRotationStatus] = gate.Read(nil, rotationStatus)
+	all[kms.OpListKeyRotations] = gate.Read(nil, listRotations)
 }
 
 func ofRotation(_ *gate.Facts, q *kms.EnableKeyRotationRequest, name string) (policy.Values, bool) {

@@ -31,11 +31,11 @@ func RunDue(ctx context.Context, s *gate.Gate) error {
 		return nil
 	}
 	var first error
-	for _, k := range view.Due(s.Replica.Clock(), dueBatch) {
+	for _, k := range view.Due(s.Node.Clock(), dueBatch) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !s.Replica.Due(k.Due()) {
+		if !s.Node.Due(k.Due()) {
 			continue
 		}
 		if err := runKey(ctx, s, k.Scope, k.Raw); err != nil {
@@ -131,7 +131,7 @@ func nextStep(r *gate.Request, raw [16]byte) (step, error) {
 	if err != nil {
 		return step{}, err
 	}
-	due := func(at int64) bool { return at > 0 && r.LogNow() >= at && r.Replica.Due(at) }
+	due := func(at int64) bool { return at > 0 && r.LogNow() >= at && r.Node.Due(at) }
 	over := func(w wait) bool { return w.isOver(r) }
 	switch m := expired(k, over); {
 	case k.State == kms.StatePendingDeletion && over(deletionWait(&k.Key)):

@@ -54,7 +54,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 		answer.NextMarker, err = sealResources(r, last)
 		return answer, err
 	}
-	for k := range r.View.Glances(r.Scope, last, r.LogNow()) {
+	for k := range r.View.KeySummaries(r.Scope, last, r.LogNow()) {
 		if !named {
 			k.Aliases = k.Aliases[:0]
 		}
@@ -62,7 +62,7 @@ func searchKeys(r *gate.Request, q *kms.SearchKeysRequest) (any, error) {
 			return cut()
 		}
 		if (q.KeySpec == "" || string(k.Spec) == q.KeySpec) && (q.KeyState == "" || string(k.State) == q.KeyState) && s.matches(k, k.Labels) {
-			goOn, err := r.Another()
+			goOn, err := r.NextItem()
 			if err != nil {
 				return nil, err
 			}
@@ -104,7 +104,7 @@ func newSearch(r *gate.Request, query string) *search {
 	return s
 }
 
-func (s *search) matches(k *catalog.Glance, labels string) bool {
+func (s *search) matches(k *catalog.KeySummary, labels string) bool {
 	if len(s.words) == 0 {
 		return true
 	}
@@ -133,7 +133,7 @@ func lower(text []byte) []byte {
 }
 
 // show returns what the caller may see of a key that matches; nil if that is nothing, or does not match.
-func (s *search) show(r *gate.Request, g *catalog.Glance) (*kms.FoundKey, error) {
+func (s *search) show(r *gate.Request, g *catalog.KeySummary) (*kms.FoundKey, error) {
 	k := g.Key()
 	if ok, err := permitted(r.AllowKey(k, kms.OpDescribeKey.Action, "", nil)); !ok {
 		return nil, err

@@ -9,13 +9,13 @@ import (
 // Key stores outside the cluster are AWS KMS's; none is served. Who may ask is told so, whatever store the request
 // names: there is no list that could tell one from another. Nothing is proposed.
 
-func storeUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpCreateCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CreateCustomKeyStoreRequest])
-	all[kms.OpUpdateCustomKeyStore] = gate.Reading(nil, refuseStore[kms.UpdateCustomKeyStoreRequest])
-	all[kms.OpDeleteCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
-	all[kms.OpConnectCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
-	all[kms.OpDisconnectCustomKeyStore] = gate.Reading(nil, refuseStore[kms.CustomKeyStoreRequest])
-	all[kms.OpDescribeCustomKeyStores] = gate.Reading(checkDescribeStores, describeStores)
+func storeHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpCreateCustomKeyStore] = gate.Read(nil, refuseStore[kms.CreateCustomKeyStoreRequest])
+	all[kms.OpUpdateCustomKeyStore] = gate.Read(nil, refuseStore[kms.UpdateCustomKeyStoreRequest])
+	all[kms.OpDeleteCustomKeyStore] = gate.Read(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpConnectCustomKeyStore] = gate.Read(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpDisconnectCustomKeyStore] = gate.Read(nil, refuseStore[kms.CustomKeyStoreRequest])
+	all[kms.OpDescribeCustomKeyStores] = gate.Read(checkDescribeStores, describeStores)
 }
 
 // ErrStores is the refusal of what would need a key store outside the cluster.

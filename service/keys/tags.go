@@ -11,11 +11,11 @@ import (
 	"github.com/lockstep-kms/lockstep/service/validate"
 )
 
-func tagUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpTagResource] = gate.Changing(nil, tagResource, gate.Replay(replayedKey, gate.Nothing))
-	all[kms.OpUntagResource] = gate.Changing(nil, untagResource, gate.Replay(replayedKey, gate.Nothing))
-	all[kms.OpListResourceTags] = gate.Reading(checkKeyList("Page50"), listTags)
-	all[kms.OpGetResources] = gate.Reading(checkGetResources, getResources)
+func tagHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpTagResource] = gate.Write(nil, tagResource, gate.Replay(replayedKey, gate.Nothing))
+	all[kms.OpUntagResource] = gate.Write(nil, untagResource, gate.Replay(replayedKey, gate.Nothing))
+	all[kms.OpListResourceTags] = gate.Read(checkKeyList("Page50"), listTags)
+	all[kms.OpGetResources] = gate.Read(checkGetResources, getResources)
 }
 
 // checkKeyList is for the listings of which one message asks, each with a longest page of its own.

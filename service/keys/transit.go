@@ -56,12 +56,12 @@ type (
 	}
 )
 
-func transitUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpDescribeKey].Or(gate.Reading(nil, describeTransit))
-	all[kms.OpListAliases].Or(gate.Reading(nil, listTransit))
-	all[kms.OpScheduleKeyDeletion].Or(gate.Changing(nil, deleteTransit, replayDeletion, gate.Knows(ofTransitDeletion), gate.Tells(deletionElements)))
+func transitHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpDescribeKey].Or(gate.Read(nil, describeTransit))
+	all[kms.OpListAliases].Or(gate.Read(nil, listTransit))
+	all[kms.OpScheduleKeyDeletion].Or(gate.Write(nil, deleteTransit, replayDeletion, gate.Conditions(ofTransitDeletion), gate.AuditResponse(deletionElements)))
 	for _, op := range []*kms.Operation{kms.OpDisableKey, kms.OpEnableKey} {
-		all[op].Or(gate.Changing(noteMinVersions, setMinVersions, replayKey, gate.Knows(trailingDays)))
+		all[op].Or(gate.Write(noteMinVersions, setMinVersions, replayKey, gate.Conditions(trailingDays)))
 	}
 }
 

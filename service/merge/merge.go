@@ -33,7 +33,7 @@ const (
 
 // Bind binds MergeSnapshot.
 func Bind(t *gate.Table) {
-	t.Uses[kms.OpMergeSnapshot] = gate.Acting(nil, mergeSnapshot, gate.Tells(auditResponse))
+	t.Handlers[kms.OpMergeSnapshot] = gate.Admin(nil, mergeSnapshot, gate.AuditResponse(auditResponse))
 }
 
 func auditResponse(_ *gate.Request, a *ceremony.MergeSnapshotAnswer) []audit.Pair {

@@ -13,8 +13,8 @@ import (
 // Each node signs the head of its audit trail and puts it into the replicated state, in one record that the next head overwrites. So
 // somebody who has only the files cannot change unnoticed what they said then.
 
-func anchorUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetAuditCheckpoint] = gate.Reading(nil, auditCheckpoint)
+func anchorHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGetAuditCheckpoint] = gate.Read(nil, auditCheckpoint)
 }
 
 // auditCheckpoint answers the latest head of every node that ever had one.
@@ -45,14 +45,14 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 	}
 	defer r.Release()
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
-		a, err := r.View.AuditAnchor(s.Node)
+		a, err := r.View.AuditAnchor(s.NodeName)
 		if err != nil || a != nil {
 			if a != nil {
 				clear(a.Seed)
 			}
 			return nil, err
 		}
-		a = &kms.AuditAnchor{Schema: 1, Node: s.Node, Seed: make(kms.Sensitive, ed25519.SeedSize)}
+		a = &kms.AuditAnchor{Schema: 1, Node: s.NodeName, Seed: make(kms.Sensitive, ed25519.SeedSize)}
 		defer clear(a.Seed)
 		rand.Read(a.Seed)
 		return anchor(r, "audit.key_created", a)
@@ -60,7 +60,7 @@ func AuditAnchor(ctx context.Context, s *gate.Gate) (*kms.AuditAnchor, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := r.View.AuditAnchor(s.Node)
+	a, err := r.View.AuditAnchor(s.NodeName)
 	if err == nil && a == nil { // a backup was restored meanwhile that is older than this node's key
 		return nil, kms.Errorf(kms.CodeNotFound, "The node's audit key is gone.")
 	}
@@ -75,7 +75,7 @@ func AnchorAudit(ctx context.Context, s *gate.Gate, head chain.Head) error {
 	}
 	defer r.Release()
 	_, err = r.Commit(ctx, func() (*gate.Change, error) {
-		a, err := r.View.AuditAnchor(s.Node)
+		a, err := r.View.AuditAnchor(s.NodeName)
 		if err != nil {
 			return nil, err
 		}

@@ -15,10 +15,10 @@ import (
 
 // The seal configuration has the keys of providers that unseal, under its MAC. A rekey replaces the whole configuration, so it ends them all.
 
-func unsealUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetAutoUnseal] = gate.Reading(nil, getAutoUnseal)
-	all[kms.OpAddAutoUnseal] = gate.Changing(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh, gate.Tells(unsealElements))
-	all[kms.OpRemoveAutoUnseal] = gate.Changing(nil, removeAutoUnseal, replayAutoUnseal, gate.Tells(unsealElements))
+func unsealHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGetAutoUnseal] = gate.Read(nil, getAutoUnseal)
+	all[kms.OpAddAutoUnseal] = gate.Write(nil, addAutoUnseal, replayAutoUnseal, gate.Fresh, gate.AuditResponse(unsealElements))
+	all[kms.OpRemoveAutoUnseal] = gate.Write(nil, removeAutoUnseal, replayAutoUnseal, gate.AuditResponse(unsealElements))
 }
 
 func unsealElements(_ *gate.Request, a *ceremony.AutoUnsealAnswer) []audit.Pair {
@@ -67,7 +67,7 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	}
 	at := r.ProviderAt
 	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
-		at += " of " + r.Node // The same setting stands for another TPM on every node.
+		at += " of " + r.NodeName // The same setting stands for another TPM on every node.
 	}
 	return ceremony.AutoUnsealTerms(at), nil
 }

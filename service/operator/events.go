@@ -55,13 +55,13 @@ func tooManyEvents() error {
 	return kms.Errorf(kms.CodeThrottled, "Too many look-ups in the audit trail are under way; try again later.").RetryIn(time.Second)
 }
 
-func (l *lookups) bind(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpLookupEvents] = gate.Reading(checkLookupEvents, l.lookUp)
-	all[kms.OpDestructionStatus] = gate.Reading(nil, l.destructionStatus)
+func (l *lookups) bind(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpLookupEvents] = gate.Read(checkLookupEvents, l.lookUp)
+	all[kms.OpDestructionStatus] = gate.Read(nil, l.destructionStatus)
 }
 
 // takeFilter reads a filter. Refusals name it as the query string does.
-func takeFilter(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeFilter(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	if err := m.Shape.Refuse(reflect.TypeFor[kms.LookupEventsRequest]().FieldByIndex(m.Index).Tag.Get("query"), v.String()); err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silen
 	}()
 	silent, err = gate.AskMembers(r, questionEvents, q, func(a eventsAnswer) bool {
 		known := slices.ContainsFunc(found, func(b eventsAnswer) bool { return a.Node == b.Node })
-		if known || a.Node == "" || a.Node == r.Node {
+		if known || a.Node == "" || a.Node == r.NodeName {
 			return false
 		}
 		hits := a.Page.Hits[:0]
@@ -281,23 +281,23 @@ func (l *lookups) answerMember(ctx context.Context, s *gate.Gate, _ *catalog.Vie
 // answerEvents looks in this node's file.
 func answerEvents(ctx context.Context, s *gate.Gate, q *eventsQuestion) (eventsAnswer, error) {
 	if s.Trail == nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", s.Node)
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", s.NodeName)
 	}
 	ctx, cancel := context.WithTimeout(ctx, eventTime)
 	defer cancel()
 	query := q.Query
 	query.Limit, query.Bytes = min(query.Limit, maxEvents), memberBytes
-	if a := q.After; a != nil && a.Node == s.Node {
+	if a := q.After; a != nil && a.Node == s.NodeName {
 		query.After = &a.Position
 	} else if a != nil {
-		query.After = &index.Position{Time: a.Position.Time, With: s.Node > a.Node}
+		query.After = &index.Position{Time: a.Position.Time, With: s.NodeName > a.Node}
 	}
 	page, err := s.Trail.Search(ctx, query)
 	if err != nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its index is being made, or its files cannot be read.", s.Node).
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its index is being made, or its files cannot be read.", s.NodeName).
 			RetryIn(time.Second).WithCause(err)
 	}
-	return eventsAnswer{Node: s.Node, Page: page}, nil
+	return eventsAnswer{Node: s.NodeName, Page: page}, nil
 }
 
 // eventPlace is a position among the records of all nodes: by time, the later first, then by node, then as the node has them.

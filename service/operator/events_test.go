@@ -68,7 +68,7 @@ func TestPagesOfEvents(t *testing.T) {
 				return stops > 0 && rapid.IntRange(0, 3).Draw(t, "early") == 0
 			}}
 			trails = append(trails, s)
-			nodes = append(nodes, gate.New(gate.Config{Node: fmt.Sprintf("node-%d", n), Trail: s}, gate.NewTable()))
+			nodes = append(nodes, gate.New(gate.Config{NodeName: fmt.Sprintf("node-%d", n), Trail: s}, gate.NewTable()))
 			for range rapid.IntRange(0, 12).Draw(t, "records") {
 				write(n, rapid.Int64Range(1, 8).Draw(t, "time"))
 			}
@@ -157,7 +157,7 @@ func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error)
 // Of those whom members ask for, too, a few are answered at a time, and one account cannot take the turns of the others.
 func TestMembersAreAnsweredInTurn(t *testing.T) {
 	trail := &busyTrail{let: make(chan struct{})}
-	s, l := gate.New(gate.Config{Node: "node-0", Trail: trail}, gate.NewTable()), newLookups()
+	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookups()
 	look := func(account string) error {
 		_, err := l.answerMember(context.Background(), s, nil, &eventsQuestion{Account: account})
 		return err

@@ -38,19 +38,19 @@ const (
 	provenRoom = 128 // bytes by which the record of a rekey grows until all of its shares are proven
 )
 
-func rekeyUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpRekey] = gate.Changing(checkRekey, rekey, replayRekey, gate.Fresh, gate.Tells(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
+func rekeyHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpRekey] = gate.Write(checkRekey, rekey, replayRekey, gate.Fresh, gate.AuditResponse(func(_ *gate.Request, a *ceremony.RekeyAnswer) []audit.Pair {
 		return audit.Texts("rekeyId", a.RekeyID)
 	}))
-	all[kms.OpRekeyStatus] = gate.Reading(nil, rekeyStatus)
-	all[kms.OpRekeyProve] = gate.Changing(nil, proveShares, replayProve, gate.Fresh, gate.Tells(provenElements))
-	all[kms.OpRekeyFinish] = gate.Changing(nil, finishRekey, gate.Replay(replayed, finished), gate.Fresh, gate.Tells(finishElements))
-	all[kms.OpRekeyCancel] = gate.Changing(nil, cancelRekey, replayCancel, gate.Fresh, gate.Tells(
+	all[kms.OpRekeyStatus] = gate.Read(nil, rekeyStatus)
+	all[kms.OpRekeyProve] = gate.Write(nil, proveShares, replayProve, gate.Fresh, gate.AuditResponse(provenElements))
+	all[kms.OpRekeyFinish] = gate.Write(nil, finishRekey, gate.Replay(replayed, finished), gate.Fresh, gate.AuditResponse(finishElements))
+	all[kms.OpRekeyCancel] = gate.Write(nil, cancelRekey, replayCancel, gate.Fresh, gate.AuditResponse(
 		func(*gate.Request, *kms.Empty) []audit.Pair { return nil }))
 }
 
 // takeKeyShares notes how many shares are given, and nothing else about them.
-func takeKeyShares(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeKeyShares(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	r.NoteInt(m.Name, v.Len())
 	return m.Refuse("", v)
 }
@@ -423,7 +423,7 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 		return &handedOver{rekey: pending.ID}, nil
 	}
 	question := keysQuestion{Rekey: pending.ID, Index: r.View.Index(), Shares: texts(shares)[:next.Threshold]}
-	have, given, refusing, taken := []string{r.Node}, &handedOver{rekey: pending.ID}, []string(nil), 0
+	have, given, refusing, taken := []string{r.NodeName}, &handedOver{rekey: pending.ID}, []string(nil), 0
 	for range keysTries {
 		if _, err := gate.AskMembers(r, questionKeys, question, func(a keysAnswer) bool { have = append(have, a.Node); return true }); err != nil {
 			return nil, err
@@ -463,7 +463,7 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 func takeKeys(ctx context.Context, s *gate.Gate, _ *catalog.View, q *keysQuestion) (any, error) {
 	err := prepareKeys(ctx, s, q)
 	if err == nil {
-		return &keysAnswer{Node: s.Node}, nil
+		return &keysAnswer{Node: s.NodeName}, nil
 	}
 	with := []any{"rekey", q.Rekey, "error", err}
 	if cause := errors.Unwrap(err); cause != nil {

@@ -83,7 +83,7 @@ func retire(ctx context.Context, s *gate.Gate) error {
 	due := func(v *catalog.View) bool {
 		end, unused := v.TermsEnd()
 		clock, from := v.State().Clock(), end-fsm.TombstoneAge // no term waits longer than that
-		return end > 0 && unused && clock.Elapsed(from, end) && s.Replica.Due(clock.End(from, end))
+		return end > 0 && unused && clock.Elapsed(from, end) && s.Node.Due(clock.End(from, end))
 	}
 	if v := s.Catalog.View(); v == nil || !due(v) {
 		return nil

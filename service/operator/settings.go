@@ -13,9 +13,9 @@ import (
 	"github.com/lockstep-kms/lockstep/service/gate"
 )
 
-func settingUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpGetSetting] = gate.Reading(nil, getSetting)
-	all[kms.OpPutSetting] = gate.Changing(nil, putSetting, replaySetting, gate.Tells(settingElements))
+func settingHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpGetSetting] = gate.Read(nil, getSetting)
+	all[kms.OpPutSetting] = gate.Write(nil, putSetting, replaySetting, gate.AuditResponse(settingElements))
 }
 
 func settingElements(_ *gate.Request, a *kms.SettingAnswer) []audit.Pair {

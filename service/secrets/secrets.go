@@ -25,16 +25,16 @@ import (
 
 // Bind binds the operations on secrets.
 func Bind(t *gate.Table) {
-	t.Takers["SecretName"] = gate.Texted(takeName)
-	t.Uses[kms.OpGetSecret] = gate.Reading(nil, get, gate.Tells(gotElements))
-	t.Uses[kms.OpPutSecret] = gate.Changing(checkPut, put, replayPut, gate.Takes("SecretVersion", takeCAS), gate.Tells(putElements))
-	t.Uses[kms.OpDescribeSecret] = gate.Reading(nil, describe)
-	t.Uses[kms.OpListSecrets] = gate.Reading(nil, list)
-	t.Uses[kms.OpUpdateSecret] = gate.Changing(checkUpdate, update, replay)
-	t.Uses[kms.OpDeleteSecretVersions] = gate.Changing(checkVersions, eachVersion("secret.hidden", hide), replay)
-	t.Uses[kms.OpUndeleteSecretVersions] = gate.Changing(checkVersions, eachVersion("secret.shown", show), replay)
-	t.Uses[kms.OpDestroySecretVersions] = gate.Changing(checkVersions, eachVersion("secret.versions_destroyed", destroyValue), replay)
-	t.Uses[kms.OpDestroySecret] = gate.Changing(nil, destroy, replay)
+	t.Parsers["SecretName"] = gate.StringParser(takeName)
+	t.Handlers[kms.OpGetSecret] = gate.Read(nil, get, gate.AuditResponse(gotElements))
+	t.Handlers[kms.OpPutSecret] = gate.Write(checkPut, put, replayPut, gate.Takes("SecretVersion", takeCAS), gate.AuditResponse(putElements))
+	t.Handlers[kms.OpDescribeSecret] = gate.Read(nil, describe)
+	t.Handlers[kms.OpListSecrets] = gate.Read(nil, list)
+	t.Handlers[kms.OpUpdateSecret] = gate.Write(checkUpdate, update, replay)
+	t.Handlers[kms.OpDeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.hidden", hide), replay)
+	t.Handlers[kms.OpUndeleteSecretVersions] = gate.Write(checkVersions, eachVersion("secret.shown", show), replay)
+	t.Handlers[kms.OpDestroySecretVersions] = gate.Write(checkVersions, eachVersion("secret.versions_destroyed", destroyValue), replay)
+	t.Handlers[kms.OpDestroySecret] = gate.Write(nil, destroy, replay)
 }
 
 // typeSecret is the type of the resource in audit records.
@@ -111,7 +111,7 @@ func findOrMake(r *gate.Request, c *gate.Change, name string) (*kms.Secret, erro
 		return s, err
 	}
 	return &kms.Secret{Schema: 1, Scope: r.Scope, Name: name, Created: r.LogNow()},
-		c.Room(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys, "The account", "secrets")
+		c.RequireBelow(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys, "The account", "secrets")
 }
 
 // finish writes a secret's record. It comes first among the writes, because changes that meet take turns by their first write.

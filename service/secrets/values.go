@@ -80,7 +80,7 @@ func keyFor(r *gate.Request, c *gate.Change, s *kms.Secret) (*catalog.Key, error
 }
 
 // takeCAS spells the member's name as requests do.
-func takeCAS(r *gate.Request, m *validate.Member, v reflect.Value) error {
+func takeCAS(r *gate.Request, m *validate.Field, v reflect.Value) error {
 	named := *m
 	named.Name = "cas"
 	return gate.TakeShape(r, &named, v)

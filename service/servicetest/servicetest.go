@@ -272,8 +272,8 @@ func (c *Cluster) Node(o Options) *Node {
 		o.Trail = &trail{node: n}
 	}
 	n.Service = service.New(gate.Config{Watch: wellWatch(n.Name),
-		Catalog: n.Catalog, Replica: replica{n}, Cluster: members{n}, Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"}, OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
-		Regions: o.Regions, Node: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
+		Catalog: n.Catalog, Node: gateNode{n}, Cluster: members{n}, Authenticator: auth.NewAuthenticator(auth.Options{Now: o.Now, Regions: []string{"us-east-1", "eu-west-1"}, OperatorAccount: Operator, Certificates: true}), Audit: n.Log,
+		Regions: o.Regions, NodeName: n.Name, MaxKeys: o.MaxKeys, Logger: o.Logger, Now: o.Now,
 		Backoff: o.Backoff, Quota: o.Quota, OIDC: oidc.New(oidc.Config{Now: o.Now, AllowLoopbackHTTP: true}), LoopbackIssuers: true,
 		Observer: o.Observer, Trail: o.Trail, Provider: o.Provider,
 	})

@@ -21,12 +21,12 @@ var Bugs = []Bug{
 	}},
 	// A leader gives a read index as long as its own Raft says that it leads. It still asks the voters, for their clocks.
 	{Name: "read-without-majority", Rules: []check.Rule{check.Linearizable}, edits: []edit{
-		{"server/cluster/readindex.go", "return index, r.verify(g)", "if BUG && r.stillLeads(g) { go r.verify(g); return index, nil }; OLD"},
+		{"server/cluster/readindex.go", "return index, n.verify(g)", "if BUG && n.stillLeads(g) { go n.verify(g); return index, nil }; OLD"},
 	}},
 	// A follower's lease counts from the last heartbeat, which says nothing of what it has applied.
 	{Name: "lease-from-last-contact", Rules: []check.Rule{check.Revocation}, edits: []edit{
 		{"server/cluster/lease.go", "return max(0, l.sent+",
-			"if BUG && r.leadership.Load() == nil { return max(0, r.cfg.Bound()-time.Since(r.raft.LastContact())) }; OLD"},
+			"if BUG && n.leadership.Load() == nil { return max(0, n.cfg.Bound()-time.Since(n.raft.LastContact())) }; OLD"},
 	}},
 	// A name is found to be free, but the transaction does not depend on that, and may write the revision that is there.
 	{Name: "dropped-guard", Rules: []check.Rule{check.Linearizable}, edits: []edit{
@@ -71,13 +71,13 @@ var Bugs = []Bug{
 	}},
 	// A lease is only ever extended: neither a lower bound, nor its report, nor the next lease cuts it short.
 	{Name: "lease-outlives-bound", Rules: []check.Rule{check.Revocation}, edits: []edit{
-		{"server/cluster/lease.go", "min(l.bound, r.cfg.Bound())", "func() time.Duration { if BUG { return l.bound }; return OLD }()"},
+		{"server/cluster/lease.go", "min(l.bound, n.cfg.Bound())", "func() time.Duration { if BUG { return l.bound }; return OLD }()"},
 		{"server/cluster/lease.go", "l.bound > bound", "!BUG && OLD"},
 		{"server/cluster/lease.go", "p.sent > old.sent", "OLD && !(BUG && p.sent+p.bound < old.sent+old.bound)"},
 	}},
 	// A majority that knows a level is enough, both by the records and at the roll call.
 	{Name: "early-level", Rules: []check.Rule{check.Level}, edits: []edit{
-		{"server/cluster/levels.go", "if len(why) == 0 && !s.Held", "if BUG && 2*len(why) < len(r.raft.Servers()) { why, s.Waiting = nil, nil }; OLD"},
+		{"server/cluster/levels.go", "if len(why) == 0 && !s.Held", "if BUG && 2*len(why) < len(n.raft.Servers()) { why, s.Waiting = nil, nil }; OLD"},
 		{"server/cluster/levels.go", "return strings.Join(all,", "if BUG && 2*len(all) < len(members) { all = nil }; OLD"},
 	}},
 	// Now and then a call of another node panics. The node survives that, and the caller tries again.
@@ -100,6 +100,6 @@ var Bugs = []Bug{
 	// A voter is taken out by the last reports of the others, and nobody asks whether they are still there.
 	{Name: "remove-without-asking", Rules: []check.Rule{check.Recovers}, Careless: true, Sign: "out-of-order",
 		edits: []edit{
-			{"server/cluster/majority.go", "r.follows(ctx, g, s)", "BUG || OLD"},
+			{"server/cluster/majority.go", "n.follows(ctx, g, s)", "BUG || OLD"},
 		}},
 }

@@ -76,9 +76,9 @@ func (m *machine) Start(flags map[string]string, release int) error {
 	return nil
 }
 
-func (p *process) seams(cfg server.Config, release int) server.Seams {
+func (p *process) seams(cfg server.Config, release int) server.TestHooks {
 	network := p.world.net
-	s := server.Seams{
+	s := server.TestHooks{
 		Version: "new", Logger: slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})), Clock: &p.clock,
 		APIListener: answers{network.Listen(cfg.APIListen), p}, PeerListener: network.Listen(cfg.PeerListen),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, p.host, addr) },

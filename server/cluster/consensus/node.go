@@ -215,7 +215,7 @@ func (n *Node) Close() error {
 }
 
 // Leave ends this node's part in Raft until the process ends: it neither votes nor leads nor follows.
-func (n *Node) Leave() {
+func (n *Node) Release() {
 	n.left.Store(true)
 	n.cfg.Transport.CutRaft(true)
 }

@@ -11,9 +11,9 @@ import (
 
 // Diagnosis is what was found in a cluster.
 type Diagnosis struct {
-	Findings []kms.Finding   `json:"findings"`
-	Bearing  *status.Bearing `json:"bearing,omitempty"` // nil: the caller may not see the members
-	Hidden   []string        `json:"hidden"`            // what could not be looked at, and what it takes
+	Findings []kms.Finding     `json:"findings"`
+	Bearing  *status.Tolerance `json:"bearing,omitempty"` // nil: the caller may not see the members
+	Hidden   []string          `json:"hidden"`            // what could not be looked at, and what it takes
 }
 
 // Diagnose asks every address what status asks, and any of them for the members.

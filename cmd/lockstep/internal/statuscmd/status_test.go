@@ -248,12 +248,12 @@ func TestBears(t *testing.T) {
 	}
 	five := []kms.Member{member("a", true, true), member("b", true, true), member("c", true, true), member("d", true, true), member("e", true, true), member("f", false, true)}
 	three := []kms.Member{member("a", true, true), member("b", true, true), member("c", true, false)}
-	for want, b := range map[string]status.Bearing{
-		"5 nodes vote: 2 nodes may fail.":                                        status.Bears(five, ""),
-		"4 nodes vote: 1 node may fail.":                                         status.Bears(five, "a"),
-		"3 nodes vote, 2 of them healthy: no node may fail.":                     status.Bears(three, ""),
-		"2 nodes vote, 1 of them healthy: no majority, so nobody takes changes.": status.Bears(three, "a"),
-		"1 node votes: no node may fail.":                                        status.Bears(three[:1], ""),
+	for want, b := range map[string]status.Tolerance{
+		"5 nodes vote: 2 nodes may fail.":                                        status.FaultTolerance(five, ""),
+		"4 nodes vote: 1 node may fail.":                                         status.FaultTolerance(five, "a"),
+		"3 nodes vote, 2 of them healthy: no node may fail.":                     status.FaultTolerance(three, ""),
+		"2 nodes vote, 1 of them healthy: no majority, so nobody takes changes.": status.FaultTolerance(three, "a"),
+		"1 node votes: no node may fail.":                                        status.FaultTolerance(three[:1], ""),
 	} {
 		if b.String() != want {
 			t.Errorf("%q, want %q", b, want)

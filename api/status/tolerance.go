@@ -7,15 +7,15 @@ import (
 )
 
 // Bearing is what a cluster can bear.
-type Bearing struct {
+type Tolerance struct {
 	Voters  int `json:"voters"`
 	Healthy int `json:"healthy_voters"`
 	MayFail int `json:"may_fail"` // so many of the healthy ones may fail, and the rest still takes changes; negative: it takes none now
 }
 
 // Bears says how many nodes may fail, as if the one called without had no vote; "" is none.
-func Bears(members []kms.Member, without string) Bearing {
-	var b Bearing
+func FaultTolerance(members []kms.Member, without string) Tolerance {
+	var b Tolerance
 	for _, m := range members {
 		if m.Voter && m.Name != without {
 			b.Voters++
@@ -29,7 +29,7 @@ func Bears(members []kms.Member, without string) Bearing {
 }
 
 // String says it in a sentence.
-func (b Bearing) String() string {
+func (b Tolerance) String() string {
 	voters := fmt.Sprintf("%d nodes vote", b.Voters)
 	if b.Voters == 1 {
 		voters = "1 node votes"

@@ -13,7 +13,7 @@ import (
 
 // Gate lets a number of requests through at a time. A request belongs inside once its body is read and
 // not before: who sends slowly, or says nothing of itself yet, must not keep out who is ready.
-type Gate struct {
+type Limiter struct {
 	limit   int64
 	inside  atomic.Int64
 	refused atomic.Uint64
@@ -21,12 +21,12 @@ type Gate struct {
 }
 
 // NewGate returns a gate for limit requests at a time.
-func NewGate(limit int) *Gate {
-	return &Gate{limit: int64(limit), reserve: connections{limit: limit / 2, each: limit / 16, source: map[netip.Prefix]int{}}}
+func NewLimiter(limit int) *Limiter {
+	return &Limiter{limit: int64(limit), reserve: connections{limit: limit / 2, each: limit / 16, source: map[netip.Prefix]int{}}}
 }
 
 // Enter reports whether a place is free; if so, Leave must follow. Requests use Door.Enter.
-func (g *Gate) Enter() bool {
+func (g *Limiter) Acquire() bool {
 	if g.inside.Add(1) <= g.limit {
 		return true
 	}
@@ -35,36 +35,36 @@ func (g *Gate) Enter() bool {
 }
 
 // Place is what a request has in a Gate.
-type Place interface{ Leave() }
+type Slot interface{ Release() }
 
 // Enter is g.Enter with a reserve, so that a source that fills the gate does not keep out the others: there are half as many places
 // again, and one source gets an eighth of those. It returns nil if there is no place.
-func (d *Door) Enter(g *Gate, q *http.Request) Place {
-	if g.Enter() {
+func (d *Door) Acquire(g *Limiter, q *http.Request) Slot {
+	if g.Acquire() {
 		return g
 	}
 	p := reserved{g, connlimit.Source(d.Source(q))}
 	if g.reserve.add(p.from) {
 		return p
 	}
-	p.Leave()
+	p.Release()
 	g.refused.Add(1)
 	return nil
 }
 
 type reserved struct {
-	gate *Gate
-	from netip.Prefix
+	limiter *Limiter
+	from    netip.Prefix
 }
 
 // Leave implements Place.
-func (p reserved) Leave() { p.gate.reserve.remove(p.from) }
+func (p reserved) Release() { p.limiter.reserve.remove(p.from) }
 
 // Inside returns how many requests are inside.
-func (g *Gate) Inside() int { return int(min(g.inside.Load(), g.limit)) }
+func (g *Limiter) Inside() int { return int(min(g.inside.Load(), g.limit)) }
 
 // Refused returns how many requests were not let in.
-func (g *Gate) Refused() uint64 { return g.refused.Load() }
+func (g *Limiter) Refused() uint64 { return g.refused.Load() }
 
 // Busy is the refusal of a request that a gate did not let in.
 func Busy() error {
@@ -72,10 +72,10 @@ func Busy() error {
 }
 
 // Limit returns how many requests it lets through at a time.
-func (g *Gate) Limit() int { return int(g.limit) }
+func (g *Limiter) Limit() int { return int(g.limit) }
 
 // Leave ends what Enter began.
-func (g *Gate) Leave() { g.inside.Add(-1) }
+func (g *Limiter) Release() { g.inside.Add(-1) }
 
 // connections bounds a number of connections, in all and for each source, so that one source
 // cannot take them all.

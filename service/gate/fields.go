@@ -13,18 +13,18 @@ import (
 
 // Taker reads a member of a message that needs more than the check of its shape. It refuses values that are wrong whatever the state,
 // puts others into the request, and notes what the audit record may show.
-type Taker func(r *Request, m *validate.Member, v reflect.Value) error
+type FieldParser func(r *Request, m *validate.Field, v reflect.Value) error
 
 // member is a member of a message.
 type member struct {
-	validate.Member
-	take Taker
+	validate.Field
+	take FieldParser
 }
 
 // takers has the shapes that have a Taker in every operation.
-var takers = map[string]Taker{
+var takers = map[string]FieldParser{
 	"Recipient":         refuseRecipient,
-	"DryRun":            func(r *Request, _ *validate.Member, _ reflect.Value) error { r.noteDryRun(true); return nil },
+	"DryRun":            func(r *Request, _ *validate.Field, _ reflect.Value) error { r.noteDryRun(true); return nil },
 	"Key":               takeKey,
 	"KeyID":             takeKeyID,
 	"GrantTokens":       takeGrantTokens,
@@ -36,20 +36,20 @@ var takers = map[string]Taker{
 }
 
 // Texted makes a Taker of a function for texts.
-func Texted(take func(r *Request, name, text string) error) Taker {
-	return func(r *Request, m *validate.Member, v reflect.Value) error { return take(r, m.Name, v.String()) }
+func StringParser(take func(r *Request, name, text string) error) FieldParser {
+	return func(r *Request, m *validate.Field, v reflect.Value) error { return take(r, m.Name, v.String()) }
 }
 
 // Called returns a Taker for a member that has another name in refusals and records.
-func Called(name string) Taker {
-	return func(r *Request, m *validate.Member, v reflect.Value) error {
+func Called(name string) FieldParser {
+	return func(r *Request, m *validate.Field, v reflect.Value) error {
 		r.Note(name, v.String())
 		return m.Shape.Refuse(name, v.String())
 	}
 }
 
 // membersOf reads the tags of a message. Members have AWS's names, such as keyId. taking returns the Taker of a shape, or nil.
-func membersOf(t reflect.Type, taking func(shape string) Taker) (all []member) {
+func membersOf(t reflect.Type, taking func(shape string) FieldParser) (all []member) {
 	spelled := func(f *reflect.StructField) string {
 		for _, end := range [][2]string{{"ID", "Id"}, {"ARN", "Arn"}, {"ARNs", "Arns"}} {
 			if start, ok := strings.CutSuffix(f.Name, end[0]); ok && f.Name != "ClientID" {
@@ -69,7 +69,7 @@ func membersOf(t reflect.Type, taking func(shape string) Taker) (all []member) {
 }
 
 // TakeShape is the Taker of members that need no more than the check of their shape.
-func TakeShape(r *Request, m *validate.Member, v reflect.Value) error {
+func TakeShape(r *Request, m *validate.Field, v reflect.Value) error {
 	if err := m.Refuse("", v); err != nil || !m.Noted {
 		return err
 	}
@@ -106,21 +106,21 @@ func ErrUnserved(word string) error {
 	return nil
 }
 
-func takeServed(r *Request, m *validate.Member, v reflect.Value) error {
+func takeServed(r *Request, m *validate.Field, v reflect.Value) error {
 	return cmp.Or(ErrUnserved(v.String()), TakeShape(r, m, v))
 }
 
-func refuseRecipient(*Request, *validate.Member, reflect.Value) error {
+func refuseRecipient(*Request, *validate.Field, reflect.Value) error {
 	return kms.Errorf(kms.CodeUnsupported, "Delivery to an enclave (Recipient) is not served; leave it out.")
 }
 
 // takeKey takes the identifier of the one key that the request is about.
-func takeKey(r *Request, _ *validate.Member, v reflect.Value) error {
+func takeKey(r *Request, _ *validate.Field, v reflect.Value) error {
 	return r.ParseSubject(v.String())
 }
 
 // takeKeyID is takeKey for operations that accept no alias.
-func takeKeyID(r *Request, m *validate.Member, v reflect.Value) error {
+func takeKeyID(r *Request, m *validate.Field, v reflect.Value) error {
 	err := takeKey(r, m, v)
 	if err == nil && r.Key.Alias != "" {
 		err = kms.Errorf(kms.CodeInvalidKeyID, "Invalid keyId '%s'", kms.Printable(v.String()))
@@ -128,7 +128,7 @@ func takeKeyID(r *Request, m *validate.Member, v reflect.Value) error {
 	return err
 }
 
-func takeGrantTokens(r *Request, m *validate.Member, v reflect.Value) error {
+func takeGrantTokens(r *Request, m *validate.Field, v reflect.Value) error {
 	r.Tokens = v.Interface().([]string)
 	return m.Refuse("", v)
 }

@@ -13,36 +13,36 @@ import (
 
 // Table has all operations of a service. Each subject binds its own.
 type Table struct {
-	Uses    map[*kms.Operation]*Use
-	Takers  map[string]Taker    // of members by the names of their shapes
-	Answers map[uint64]answerer // to questions of other members, by the numbers that these have between nodes of all releases
+	Handlers map[*kms.Operation]*Handler
+	Parsers  map[string]FieldParser // of members by the names of their shapes
+	Answers  map[uint64]answerer    // to questions of other members, by the numbers that these have between nodes of all releases
 }
 
 // NewTable returns a table that the subjects bind their operations in.
 func NewTable() *Table {
-	return &Table{Uses: map[*kms.Operation]*Use{}, Takers: maps.Clone(takers), Answers: map[uint64]answerer{}}
+	return &Table{Handlers: map[*kms.Operation]*Handler{}, Parsers: maps.Clone(takers), Answers: map[uint64]answerer{}}
 }
 
 // read reads the messages of all operations, once everything is bound.
 func (t *Table) read() {
-	for _, bound := range t.Uses {
-		for _, u := range slices.AppendSeq([]*Use{bound}, maps.Values(bound.others)) {
-			u.members = membersOf(u.message, func(shape string) Taker {
+	for _, bound := range t.Handlers {
+		for _, u := range slices.AppendSeq([]*Handler{bound}, maps.Values(bound.others)) {
+			u.members = membersOf(u.message, func(shape string) FieldParser {
 				if take := u.takers[shape]; take != nil {
 					return take
 				}
-				return t.Takers[shape]
+				return t.Parsers[shape]
 			})
 		}
 	}
 }
 
 // Use is how one operation is served. Of Read, Change and act one is set.
-type Use struct {
-	message reflect.Type          // of requests
-	members []member              // of the message
-	takers  map[string]Taker      // of members that this operation takes in its own way
-	others  map[reflect.Type]*Use // for messages of other types
+type Handler struct {
+	message reflect.Type              // of requests
+	members []member                  // of the message
+	takers  map[string]FieldParser    // of members that this operation takes in its own way
+	others  map[reflect.Type]*Handler // for messages of other types
 	// check refuses what is wrong with the request whatever the state and no rule on one member says. What it and the takers of
 	// members note, the audit record shows: an allow-list, with no plaintext, ciphertext or secret on it.
 	check func(*Request) error
@@ -72,45 +72,45 @@ type Use struct {
 }
 
 // Or binds the operation for another message than its own.
-func (u *Use) Or(other *Use) {
+func (u *Handler) Or(other *Handler) {
 	if u.others == nil {
-		u.others = map[reflect.Type]*Use{}
+		u.others = map[reflect.Type]*Handler{}
 	}
 	u.others[reflect.PointerTo(other.message)] = other
 }
 
 // Option is what is special to an operation.
-type Option func(*Use)
+type Option func(*Handler)
 
 // Urgent is for operations that are done even without a quorum, and even if they cannot be recorded.
-func Urgent(u *Use) { u.urgent = true }
+func Urgent(u *Handler) { u.urgent = true }
 
 // Lasting is for answers that stay valid when the state changes, such as sessions. They are never made on a stale view.
-func Lasting(u *Use) { u.lasting = true }
+func Lasting(u *Handler) { u.lasting = true }
 
 // Fresh is for changes whose decision has side effects. Already the first decision is made on a view that is not older than the
 // request.
-func Fresh(u *Use) { u.fresh = true }
+func Fresh(u *Handler) { u.fresh = true }
 
 // Takes binds the operation's own Taker for members of a shape.
-func Takes(shape string, take Taker) Option {
-	return func(u *Use) {
+func Takes(shape string, take FieldParser) Option {
+	return func(u *Handler) {
 		if u.takers == nil {
-			u.takers = map[string]Taker{}
+			u.takers = map[string]FieldParser{}
 		}
 		u.takers[shape] = take
 	}
 }
 
 // Knows binds condition keys of the operation. Their names come in lower case.
-func Knows(conditions func(*Facts, string) (policy.Values, bool)) Option {
-	return func(u *Use) { u.conditions = conditions }
+func Conditions(conditions func(*Facts, string) (policy.Values, bool)) Option {
+	return func(u *Handler) { u.conditions = conditions }
 }
 
 // Asks is Knows for condition keys that are read from the message.
-func Asks[Q any](conditions func(f *Facts, q *Q, name string) (policy.Values, bool)) Option {
-	return Knows(func(f *Facts, name string) (policy.Values, bool) {
-		if q, ok := f.Asks.(*Q); ok {
+func RequestConditions[Q any](conditions func(f *Facts, q *Q, name string) (policy.Values, bool)) Option {
+	return Conditions(func(f *Facts, name string) (policy.Values, bool) {
+		if q, ok := f.Message.(*Q); ok {
 			return conditions(f, q, name)
 		}
 		return policy.Values{}, false
@@ -118,26 +118,26 @@ func Asks[Q any](conditions func(f *Facts, q *Q, name string) (policy.Values, bo
 }
 
 // Has binds one condition key that is read from the message. It is absent when the value is empty.
-func Has[Q any](key string, says func(*Q) string) Option {
-	return Asks(func(_ *Facts, q *Q, name string) (policy.Values, bool) { return When(name, key, says(q)) })
+func ConditionKey[Q any](key string, says func(*Q) string) Option {
+	return RequestConditions(func(_ *Facts, q *Q, name string) (policy.Values, bool) { return When(name, key, says(q)) })
 }
 
 // Within is for the operation that passes a grant on. A grant allows it only for messages that stay within that grant.
 func Within[Q any](within func(*Q, *kms.Grant) bool) Option {
-	return func(u *Use) {
+	return func(u *Handler) {
 		u.within = func(message any, g *kms.Grant) bool { return within(message.(*Q), g) }
 	}
 }
 
 // Tells binds the responseElements: an allow-list, without secrets, tokens, ciphertexts and documents. Times are written as
 // RFC 3339 has them.
-func Tells[A any](elements func(*Request, *A) []audit.Pair) Option {
-	return func(u *Use) {
+func AuditResponse[A any](elements func(*Request, *A) []audit.Pair) Option {
+	return func(u *Handler) {
 		u.elements = func(r *Request, answer any) []audit.Pair { return elements(r, answer.(*A)) }
 	}
 }
 
-func (u *Use) with(options []Option) *Use {
+func (u *Handler) with(options []Option) *Handler {
 	for _, o := range options {
 		o(u)
 	}
@@ -145,8 +145,8 @@ func (u *Use) with(options []Option) *Use {
 }
 
 // Reading binds an operation that answers from the view.
-func Reading[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, error), options ...Option) *Use {
-	u := &Use{
+func Read[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any, error), options ...Option) *Handler {
+	u := &Handler{
 		message: reflect.TypeFor[Q](),
 		check:   typed(check),
 		Read:    func(r *Request) (any, error) { return read(r, r.Call.Request.(*Q)) },
@@ -155,8 +155,8 @@ func Reading[Q any](check func(*Request, *Q) error, read func(*Request, *Q) (any
 }
 
 // Changing binds an operation that proposes a transaction.
-func Changing[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error), replay func(*Request, *Records) (any, error), options ...Option) *Use {
-	u := &Use{
+func Write[Q any](check func(*Request, *Q) error, decide func(*Request, *Q) (*Change, error), replay func(*Request, *Records) (any, error), options ...Option) *Handler {
+	u := &Handler{
 		message: reflect.TypeFor[Q](),
 		check:   typed(check),
 		Change:  func(r *Request) (*Change, error) { return decide(r, r.Call.Request.(*Q)) },
@@ -181,8 +181,8 @@ func Replay[T, Answer any](find func(*Request, *Records) (*T, error), answer fun
 func Nothing[T any](*Request, *T) *kms.Empty { return &kms.Empty{} }
 
 // Acting binds an operation of the cluster.
-func Acting[Q any](check func(*Request, *Q) error, act func(context.Context, *Request, *Q) (any, uint64, error), options ...Option) *Use {
-	u := &Use{
+func Admin[Q any](check func(*Request, *Q) error, act func(context.Context, *Request, *Q) (any, uint64, error), options ...Option) *Handler {
+	u := &Handler{
 		message:   reflect.TypeFor[Q](),
 		check:     typed(check),
 		Authorize: (*Request).AllowAll,
@@ -202,10 +202,10 @@ func typed[Q any](check func(*Request, *Q) error) func(*Request) error {
 			return kms.Errorf(kms.CodeInvalidRequest, "The request is not one of %s.", r.Op.Name)
 		}
 		var first error // all members are read, so that the audit record shows those that are right
-		for i := range r.use.members {
-			m := &r.use.members[i]
+		for i := range r.handler.members {
+			m := &r.handler.members[i]
 			if v := reflect.ValueOf(q).Elem().FieldByIndex(m.Index); m.Required || !v.IsZero() { // an empty one counts as not given
-				if err := m.take(r, &m.Member, v); first == nil {
+				if err := m.take(r, &m.Field, v); first == nil {
 					first = err
 				}
 			}

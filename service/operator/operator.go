@@ -13,41 +13,41 @@ import (
 
 // Bind binds what acts on the cluster itself, its settings and its audit trail.
 func Bind(t *gate.Table) {
-	maps.Copy(t.Takers, map[string]gate.Taker{
-		"Setting":      gate.Texted(takeSetting),
-		"SettingValue": gate.Texted(takeSettingValue),
+	maps.Copy(t.Parsers, map[string]gate.FieldParser{
+		"Setting":      gate.StringParser(takeSetting),
+		"SettingValue": gate.StringParser(takeSettingValue),
 		"Filter":       takeFilter,
 		"KeyShares":    takeKeyShares,
-		"DeletedKey":   gate.Texted(takeDeletedKey),
+		"DeletedKey":   gate.StringParser(takeDeletedKey),
 	})
 	l := newLookups()
-	clusterUses(t.Uses)
-	settingUses(t.Uses)
-	anchorUses(t.Uses)
-	rekeyUses(t.Uses)
-	unsealUses(t.Uses)
-	l.bind(t.Uses)
+	clusterHandlers(t.Handlers)
+	settingHandlers(t.Handlers)
+	anchorHandlers(t.Handlers)
+	rekeyHandlers(t.Handlers)
+	unsealHandlers(t.Handlers)
+	l.bind(t.Handlers)
 	t.Answers[questionKeys] = gate.Answering(takeKeys)
 	t.Answers[questionCopies] = gate.Answering(answerCopies)
 	t.Answers[questionStatus] = gate.Answering(answerStatus)
 	t.Answers[questionEvents] = gate.Answering(l.answerMember)
 }
 
-func clusterUses(all map[*kms.Operation]*gate.Use) {
-	all[kms.OpReadMembers] = gate.Acting(nil, readMembers)
-	all[kms.OpGetClusterStatus] = gate.Acting(nil, clusterStatus)
-	all[kms.OpAllowMember] = gate.Acting(nil, allowMember)
-	all[kms.OpRemoveMember] = gate.Acting(nil, removeMember)
-	all[kms.OpPromoteMember] = gate.Acting(nil, promoteMember)
-	all[kms.OpDemoteMember] = gate.Acting(nil, demoteMember)
-	all[kms.OpTransferLeadership] = gate.Acting(nil, transferLeadership, gate.Tells(leaderElements))
-	all[kms.OpGetLevel] = gate.Acting(nil, getLevel)
-	all[kms.OpTakeLevel] = gate.Acting(nil, takeLevel)
-	all[kms.OpHoldLevel] = gate.Acting(checkHoldLevel, holdLevel)
-	all[kms.OpSaveSnapshot] = gate.Acting(nil, saveSnapshot)
-	all[kms.OpStageSnapshot] = gate.Acting(nil, stageSnapshot)
-	all[kms.OpRestoreSnapshot] = gate.Acting(nil, restoreSnapshot, gate.Tells(restoreElements))
-	all[kms.OpSeal] = gate.Acting(nil, sealNodes, gate.Urgent, gate.Tells(sealElements))
+func clusterHandlers(all map[*kms.Operation]*gate.Handler) {
+	all[kms.OpReadMembers] = gate.Admin(nil, readMembers)
+	all[kms.OpGetClusterStatus] = gate.Admin(nil, clusterStatus)
+	all[kms.OpAllowMember] = gate.Admin(nil, allowMember)
+	all[kms.OpRemoveMember] = gate.Admin(nil, removeMember)
+	all[kms.OpPromoteMember] = gate.Admin(nil, promoteMember)
+	all[kms.OpDemoteMember] = gate.Admin(nil, demoteMember)
+	all[kms.OpTransferLeadership] = gate.Admin(nil, transferLeadership, gate.AuditResponse(leaderElements))
+	all[kms.OpGetLevel] = gate.Admin(nil, getLevel)
+	all[kms.OpTakeLevel] = gate.Admin(nil, takeLevel)
+	all[kms.OpHoldLevel] = gate.Admin(checkHoldLevel, holdLevel)
+	all[kms.OpSaveSnapshot] = gate.Admin(nil, saveSnapshot)
+	all[kms.OpStageSnapshot] = gate.Admin(nil, stageSnapshot)
+	all[kms.OpRestoreSnapshot] = gate.Admin(nil, restoreSnapshot, gate.AuditResponse(restoreElements))
+	all[kms.OpSeal] = gate.Admin(nil, sealNodes, gate.Urgent, gate.AuditResponse(sealElements))
 }
 
 func sealElements(_ *gate.Request, a *kms.SealAnswer) []audit.Pair {

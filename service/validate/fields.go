@@ -10,7 +10,7 @@ import (
 )
 
 // Member is one member of a message, as its tag says. Immutable.
-type Member struct {
+type Field struct {
 	Index    []int  // of the field
 	Sent     string // its name in a request: KeyId
 	Name     string // its name in a refusal: keyId
@@ -18,15 +18,15 @@ type Member struct {
 	Shape    *Shape // nil: any
 	Each     *Shape // of the members of a list; nil: any
 	Required bool
-	Noted    bool     // the service's audit record shows it
-	Later    bool     // it is checked after the others
-	Members  []Member // of a structure, or of each in a list of them
+	Noted    bool    // the service's audit record shows it
+	Later    bool    // it is checked after the others
+	Members  []Field // of a structure, or of each in a list of them
 }
 
 // MembersOf reads the tags of a type of message, `is:"[required,][noted,][later,][SHAPE]"`, in the order in which its members are
 // checked. An embedded structure, or one tagged "inline", is no member itself. spelled names a member as requests do. A shape
 // that is not in the table is for the caller to judge, who knows it; else it is a mistake, on which MembersOf panics.
-func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows func(shape string) bool) (all []Member) {
+func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows func(shape string) bool) (all []Field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if !f.IsExported() && !f.Anonymous {
@@ -40,7 +40,7 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 			}
 			continue
 		}
-		m := Member{Index: []int{i}, Sent: spelled(&f)}
+		m := Field{Index: []int{i}, Sent: spelled(&f)}
 		first, n := utf8.DecodeRuneInString(m.Sent)
 		m.Name = string(unicode.ToLower(first)) + m.Sent[n:]
 		for word := range strings.SplitSeq(is, ",") {
@@ -78,7 +78,7 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 		}
 		all = append(all, m)
 	}
-	slices.SortStableFunc(all, func(a, b Member) int {
+	slices.SortStableFunc(all, func(a, b Field) int {
 		switch {
 		case a.Later == b.Later:
 			return 0
@@ -92,7 +92,7 @@ func MembersOf(t reflect.Type, spelled func(*reflect.StructField) string, knows 
 
 // Refuse returns the first thing that is wrong with a value of a message of the service, without showing it, and nil when nothing is.
 // What is empty was not given. prefix comes before the member's name.
-func (m *Member) Refuse(prefix string, v reflect.Value) error {
+func (m *Field) Refuse(prefix string, v reflect.Value) error {
 	if v.IsZero() && !m.Required {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (m *Member) Refuse(prefix string, v reflect.Value) error {
 
 // Members checks the members of a structure. sent reports whether one was sent whose text is empty; nil: none was. Of pointers,
 // blobs, lists and maps nil says that.
-func (f *Findings) Members(prefix string, v reflect.Value, members []Member, sent func(*Member) bool) {
+func (f *Findings) Members(prefix string, v reflect.Value, members []Field, sent func(*Field) bool) {
 	for i := range members {
 		m := &members[i]
 		field := v.FieldByIndex(m.Index)
@@ -151,7 +151,7 @@ func (f *Findings) Members(prefix string, v reflect.Value, members []Member, sen
 }
 
 // value checks one value that is there.
-func (f *Findings) value(at string, v reflect.Value, m *Member) {
+func (f *Findings) value(at string, v reflect.Value, m *Field) {
 	switch v.Kind() {
 	case reflect.String:
 		f.Text(at, v.String(), m.Shape)

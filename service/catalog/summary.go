@@ -8,7 +8,7 @@ import (
 )
 
 // Glance is what a search reads of a key. It costs no allocation, where the Key of an idle one costs several.
-type Glance struct {
+type KeySummary struct {
 	KeyKind
 	Raw     [16]byte
 	Labels  string // the description, then " NAME=VALUE" for each tag: in one piece, since a search mostly waits for memory
@@ -18,10 +18,10 @@ type Glance struct {
 }
 
 // Key returns all of the key.
-func (g *Glance) Key() *Key { return g.item.key() }
+func (g *KeySummary) Key() *Key { return g.item.key() }
 
 // AppendID appends the key's id.
-func (g *Glance) AppendID(text []byte) []byte {
+func (g *KeySummary) AppendID(text []byte) []byte {
 	if k := g.item.packed.whole.Load(); k != nil {
 		return append(text, k.ID...)
 	}
@@ -32,7 +32,7 @@ func (g *Glance) AppendID(text []byte) []byte {
 	return text
 }
 
-func (g *Glance) at(item keyItem, now int64) {
+func (g *KeySummary) at(item keyItem, now int64) {
 	p := item.packed
 	g.item, g.Raw, g.KeyKind, g.Labels = item, item.raw(), p.class.KeyKind, p.labels
 	if k := p.whole.Load(); k != nil && p.class.origin == kms.OriginExternal { // only these have material that expires
@@ -42,8 +42,8 @@ func (g *Glance) at(item keyItem, now int64) {
 
 // Glances yields the keys after one, in the order of Keys, with their states at a time. It walks keys and aliases side by side, so
 // it looks nothing up. The Glance is used again for the next key.
-func (v *View) Glances(s kms.Scope, after [16]byte, now int64) iter.Seq[*Glance] {
-	return func(yield func(*Glance) bool) {
+func (v *View) KeySummaries(s kms.Scope, after [16]byte, now int64) iter.Seq[*KeySummary] {
+	return func(yield func(*KeySummary) bool) {
 		r := v.region(s)
 		if r == nil {
 			return
@@ -51,7 +51,7 @@ func (v *View) Glances(s kms.Scope, after [16]byte, now int64) iter.Seq[*Glance]
 		aliases := r.byTarget.Iter()
 		defer aliases.Release()
 		more := aliases.Seek(targetPivot(after, ""))
-		var g Glance
+		var g KeySummary
 		pivot := keyPivot(after)
 		r.keys.Ascend(pivot, func(item keyItem) bool {
 			for g.Aliases = g.Aliases[:0]; more && !keyLess(item, aliases.Item().keyItem); more = aliases.Next() {

@@ -19,7 +19,7 @@ func TestWhoHoldsMostMakesRoom(t *testing.T) {
 		{"g", "10.0.0.3", 11, "fae"}, // too large, so it is alone
 	} {
 		evicted = ""
-		leaves = append(leaves, r.Enter(Source(g.from), g.size, func() { evicted += g.name }))
+		leaves = append(leaves, r.Admit(Source(g.from), g.size, func() { evicted += g.name }))
 		if evicted != g.evicts {
 			t.Errorf("%s evicts %q, want %q", g.name, evicted, g.evicts)
 		}

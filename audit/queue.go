@@ -15,7 +15,7 @@ const (
 
 // member is a sink with its queue. A sink takes batches in order, and a batch that follows one it missed only when that
 // begins with AuditRecordsMissed: so no gap in a sink is without its explanation.
-type member struct {
+type sinkQueue struct {
 	sink  Sink       // changes once, under Log.mu before it is written to, when it is an Opening
 	name  string     // immutable
 	ready *sync.Cond // on Log.mu: there is something in the queue, or the log is closed
@@ -50,7 +50,7 @@ type member struct {
 // join makes the members.
 func (l *Log) join(sinks []Sink) {
 	for _, s := range sinks {
-		m := &member{sink: s, name: s.Name(), ready: sync.NewCond(&l.mu)}
+		m := &sinkQueue{sink: s, name: s.Name(), ready: sync.NewCond(&l.mu)}
 		if _, ok := s.(*Opening); ok {
 			m.hung, m.last = true, errOpening
 		}
@@ -139,7 +139,7 @@ func (l *Log) choose(now time.Time) error {
 
 // able reports whether a batch may be queued: a sink with a gap has to have settled everything before, so that its last
 // record is certain. Log.mu is held.
-func (m *member) able() bool {
+func (m *sinkQueue) able() bool {
 	switch {
 	case m.hung || m.queued > maxQueue:
 		return false
@@ -183,7 +183,7 @@ func (l *Log) deliver(b *batch) {
 }
 
 // serve is the goroutine of a sink.
-func (l *Log) serve(m *member) {
+func (l *Log) serve(m *sinkQueue) {
 	defer l.ended.Done()
 	for l.await(m) {
 		l.pump(m)
@@ -192,7 +192,7 @@ func (l *Log) serve(m *member) {
 }
 
 // await waits for a batch; false when the log is closed and none will come.
-func (l *Log) await(m *member) bool {
+func (l *Log) await(m *sinkQueue) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(m.queue) == 0 {
@@ -205,7 +205,7 @@ func (l *Log) await(m *member) bool {
 }
 
 // pump writes what is in the queue.
-func (l *Log) pump(m *member) {
+func (l *Log) pump(m *sinkQueue) {
 	for b := l.next(m); b != nil; b = l.next(m) {
 		began := m.began // nobody else changes it
 		err := m.sink.Write(&b.Batch)
@@ -217,7 +217,7 @@ func (l *Log) pump(m *member) {
 }
 
 // next takes a batch from the queue and begins to watch the time; nil when there is none.
-func (l *Log) next(m *member) *batch {
+func (l *Log) next(m *sinkQueue) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(m.queue) == 0 {
@@ -242,7 +242,7 @@ func (l *Log) arm() {
 }
 
 // wrote notes how a write ended.
-func (l *Log) wrote(m *member, b *batch, err error) {
+func (l *Log) wrote(m *sinkQueue, b *batch, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	counted := m.hung
@@ -277,7 +277,7 @@ func (l *Log) wrote(m *member, b *batch, err error) {
 }
 
 // miss notes that the sink did not take b. Log.mu is held.
-func (m *member) miss(b *batch, why error) {
+func (m *sinkQueue) miss(b *batch, why error) {
 	m.misses += uint64(len(b.Ends))
 	b.answer(m, why)
 	if m.telling == b {
@@ -289,7 +289,7 @@ func (m *member) miss(b *batch, why error) {
 }
 
 // missFrom notes that the sink lacks what begins with record first. Log.mu is held.
-func (m *member) missFrom(first uint64, why error) {
+func (m *sinkQueue) missFrom(first uint64, why error) {
 	switch {
 	case m.telling != nil:
 		if m.later == 0 {
@@ -301,14 +301,14 @@ func (m *member) missFrom(first uint64, why error) {
 }
 
 // failed counts a sink that does not take b in time; mu is held.
-func (l *Log) failed(m *member, b *batch, why error) {
+func (l *Log) failed(m *sinkQueue, b *batch, why error) {
 	b.failed++
 	b.failure = errors.Join(b.failure, m.named(why))
 	l.settle(b)
 }
 
 // named says whose error it is; nil stays nil.
-func (m *member) named(err error) error {
+func (m *sinkQueue) named(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -316,7 +316,7 @@ func (m *member) named(err error) error {
 }
 
 // flush makes the sink miss what is in its queue from place i on; mu is held.
-func (l *Log) flush(m *member, i int, why error) {
+func (l *Log) flush(m *sinkQueue, i int, why error) {
 	for _, b := range m.queue[i:] {
 		m.queued -= len(b.Lines)
 		m.miss(b, why)
@@ -365,7 +365,7 @@ func (l *Log) expire() {
 }
 
 // until returns when the write that is under way counts as failed; mu is held.
-func (m *member) until(timeout time.Duration) time.Time {
+func (m *sinkQueue) until(timeout time.Duration) time.Time {
 	end := m.began.Add(timeout)
 	if m.writing.group != nil && m.writing.due.Before(end) {
 		return m.writing.due
@@ -403,7 +403,7 @@ func (l *Log) endMembers() {
 	}
 }
 
-func (l *Log) closeSink(m *member) {
+func (l *Log) closeSink(m *sinkQueue) {
 	l.mu.Lock()
 	s := m.sink
 	l.mu.Unlock()

@@ -14,14 +14,14 @@ import (
 )
 
 func TestGate(t *testing.T) {
-	g := NewGate(2)
+	g := NewLimiter(2)
 	for i, want := range []bool{true, true, false, false} {
-		if g.Enter() != want {
+		if g.Acquire() != want {
 			t.Errorf("attempt %d: entered is %v", i+1, !want)
 		}
 	}
-	g.Leave()
-	if !g.Enter() || g.Enter() {
+	g.Release()
+	if !g.Acquire() || g.Acquire() {
 		t.Error("one enters for one that left")
 	}
 }

@@ -22,37 +22,37 @@ func Source(addr string) netip.Prefix {
 }
 
 // Room is safe for concurrent use.
-type Room struct {
+type Budget struct {
 	capacity int
 
 	mu     sync.Mutex
-	guests []*guest             // guarded by mu: oldest first
+	guests []*holder            // guarded by mu: oldest first
 	of     map[netip.Prefix]int // guarded by mu: their sizes by source, without zeros
 	taken  int                  // guarded by mu: the sum
 }
 
-type guest struct {
+type holder struct {
 	from  netip.Prefix
 	size  int
 	evict func()
 }
 
 // New returns an empty room.
-func New(capacity int) *Room { return &Room{capacity: capacity, of: map[netip.Prefix]int{}} }
+func New(capacity int) *Budget { return &Budget{capacity: capacity, of: map[netip.Prefix]int{}} }
 
 // Enter always lets in. To make room it evicts the oldest guests of the source that holds most. evict must end what its guest
 // waits for, without waiting itself. It is called at most once, and never after leave has returned.
-func (r *Room) Enter(from netip.Prefix, size int, evict func()) (leave func()) {
+func (r *Budget) Admit(from netip.Prefix, size int, evict func()) (leave func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.of[from] += size
 	r.taken += size
 	for r.taken > r.capacity && len(r.guests) > 0 {
-		out := slices.MaxFunc(r.guests, func(a, b *guest) int { return r.of[a.from] - r.of[b.from] })
+		out := slices.MaxFunc(r.guests, func(a, b *holder) int { return r.of[a.from] - r.of[b.from] })
 		r.remove(out)
 		out.evict()
 	}
-	g := &guest{from, size, evict}
+	g := &holder{from, size, evict}
 	r.guests = append(r.guests, g)
 	return func() {
 		r.mu.Lock()
@@ -61,7 +61,7 @@ func (r *Room) Enter(from netip.Prefix, size int, evict func()) (leave func()) {
 	}
 }
 
-func (r *Room) remove(g *guest) {
+func (r *Budget) remove(g *holder) {
 	i := slices.Index(r.guests, g)
 	if i < 0 {
 		return
@@ -74,7 +74,7 @@ func (r *Room) remove(g *guest) {
 }
 
 // Taken returns how much the guests hold.
-func (r *Room) Taken() int {
+func (r *Budget) Taken() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.taken

@@ -20,7 +20,7 @@ import (
 )
 
 // Replica is one node's part in the cluster. Safe for concurrent use.
-type Replica struct {
+type Node struct {
 	cfg       Config
 	id        *Identity
 	name      string
@@ -46,17 +46,17 @@ type Replica struct {
 	waiters    atomic.Int64               // of Confirm
 	overflow   atomic.Uint64              // counts those that Confirm refused for want of a place
 
-	lease     leaseKeeper
-	unfit     atomic.Pointer[string]         // why this node is quarantined; latched
-	split     atomic.Bool                    // the digests have no majority
-	outcast   atomic.Pointer[string]         // why the leader does not count this node as a member; nil when it does
-	lacking   atomic.Pointer[string]         // whom an election waits for, when voters have lost their data; nil or "" when none has
-	seeking   atomic.Pointer[string]         // why this node has no place yet; nil when it has one
-	timeline  atomic.Pointer[logtime.Sample] // the voters' median clock; nil before the first poll
-	longBound longest                        // longest revocation bound that a lease may still have
-	handed    atomic.Int64                   // boot time of the last attempt to hand leadership over
-	resigned  atomic.Bool                    // this node is stopping and leads no more
-	offered   atomic.Pointer[offer]          // the last key that OfferKey had accepted; nil: none since the start
+	lease            leaseKeeper
+	quarantineReason atomic.Pointer[string]         // why this node is quarantined; latched
+	split            atomic.Bool                    // the digests have no majority
+	rejectedReason   atomic.Pointer[string]         // why the leader does not count this node as a member; nil when it does
+	awaitedVoters    atomic.Pointer[string]         // whom an election waits for, when voters have lost their data; nil or "" when none has
+	joinStatus       atomic.Pointer[string]         // why this node has no place yet; nil when it has one
+	timeline         atomic.Pointer[logtime.Sample] // the voters' median clock; nil before the first poll
+	longBound        longest                        // longest revocation bound that a lease may still have
+	handed           atomic.Int64                   // boot time of the last attempt to hand leadership over
+	resigned         atomic.Bool                    // this node is stopping and leads no more
+	offered          atomic.Pointer[offer]          // the last key that OfferKey had accepted; nil: none since the start
 
 	mu   sync.Mutex
 	jobs []job // guarded by mu
@@ -64,7 +64,7 @@ type Replica struct {
 
 // Open starts the node's part in the cluster. It returns as soon as Raft runs; forming or joining
 // goes on in the background.
-func Open(cfg Config) (*Replica, error) {
+func Open(cfg Config) (*Node, error) {
 	if cfg.Identity == nil || cfg.Transport == nil || cfg.Opened == nil {
 		return nil, rpc.Errorf(rpc.KindInvalid, "Identity, Transport and Opened are required")
 	}
@@ -90,59 +90,59 @@ func Open(cfg Config) (*Replica, error) {
 		cfg.RaftLogger = cfg.Logger
 	}
 	own := cfg.Identity.cfg
-	r := &Replica{
+	n := &Node{
 		cfg: cfg, id: cfg.Identity, name: own.Name, nodeID: own.Dir.NodeID(), timing: cfg.Timing.withDefaults(),
 		clock: cfg.Clock, glance: glance, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
-	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.lease.wanted = make(chan struct{}, 1)
-	r.rounds = rpc.NewShared(r.ctx, 0, r.round)
-	r.polls = rpc.NewShared(r.ctx, r.timing.PollGap, r.poll)
-	r.proposer = propose.New(r.ctx, r.proposerConfig())
-	err := r.takeOver()
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.lease.wanted = make(chan struct{}, 1)
+	n.rounds = rpc.NewShared(n.ctx, 0, n.round)
+	n.polls = rpc.NewShared(n.ctx, n.timing.PollGap, n.poll)
+	n.proposer = propose.New(n.ctx, n.proposerConfig())
+	err := n.takeOver()
 	if err != nil {
-		r.cancel()
+		n.cancel()
 		return nil, err
 	}
-	if r.raft, err = consensus.Open(r.ctx, r.raftConfig()); err != nil {
-		r.cancel()
+	if n.raft, err = consensus.Open(n.ctx, n.raftConfig()); err != nil {
+		n.cancel()
 		return nil, err
 	}
-	if err := r.settleEpoch(); err != nil {
-		r.cancel()
-		return nil, errors.Join(err, r.raft.Close())
+	if err := n.settleEpoch(); err != nil {
+		n.cancel()
+		return nil, errors.Join(err, n.raft.Close())
 	}
-	fresh := r.fresh
-	r.register()
-	r.id.fresh.Store(&fresh)
-	r.tasks.Go(r.lead)
-	r.tasks.Go(r.proposer.Run)
-	r.tasks.Go(r.keepLease)
-	r.tasks.Go(r.belong)
-	r.tasks.Go(r.watchMembers)
-	go r.raft.Introduce() // apart from tasks: the disk that it writes to may hang
-	return r, nil
+	fresh := n.fresh
+	n.register()
+	n.id.fresh.Store(&fresh)
+	n.tasks.Go(n.lead)
+	n.tasks.Go(n.proposer.Run)
+	n.tasks.Go(n.keepLease)
+	n.tasks.Go(n.joinLoop)
+	n.tasks.Go(n.watchMembers)
+	go n.raft.Introduce() // apart from tasks: the disk that it writes to may hang
+	return n, nil
 }
 
-func (r *Replica) raftConfig() consensus.Config {
-	own, t := r.id.cfg, r.timing
+func (n *Node) raftConfig() consensus.Config {
+	own, t := n.id.cfg, n.timing
 	times := raft.DefaultConfig()
 	times.HeartbeatTimeout, times.ElectionTimeout = t.HeartbeatTimeout, t.ElectionTimeout
 	times.LeaderLeaseTimeout, times.CommitTimeout = t.LeaderLease, t.CommitTimeout
 	times.TrailingLogs, times.SnapshotThreshold, times.SnapshotInterval = t.TrailingLogs, t.SnapshotThreshold, t.SnapshotInterval
 	c := consensus.Config{
-		Name: r.name, Dir: own.Dir, FSM: r.fsm, Transport: r.transport, Boot: r.clock.Boot,
+		Name: n.name, Dir: own.Dir, FSM: n.fsm, Transport: n.transport, Boot: n.clock.Boot,
 		Raft: times, Ask: t.Confirm, Remind: t.Join, Contact: t.Contact,
 		SnapshotBytes: t.SnapshotBytes, TrailingBytes: t.TrailingBytes,
-		Log: r.cfg.Log, Logger: r.log, RaftLogger: r.cfg.RaftLogger,
-		Quarantined: r.quarantined, Quarantine: r.quarantine, ApplyHook: r.cfg.ApplyHook,
-		Forgot: func(member, why string) { r.tell(Event{Name: EventForgot, Member: member, Reason: why}) },
+		Log: n.cfg.Log, Logger: n.log, RaftLogger: n.cfg.RaftLogger,
+		Quarantined: n.quarantined, Quarantine: n.quarantine, ApplyHook: n.cfg.ApplyHook,
+		Forgot: func(member, why string) { n.tell(Event{Name: EventForgot, Member: member, Reason: why}) },
 		Trouble: func(err error) {
 			if err == nil {
-				r.tell(Event{Name: EventDiskWell})
+				n.tell(Event{Name: EventDiskWell})
 				return
 			}
-			r.tell(Event{Name: EventDiskTrouble, Reason: err.Error()})
+			n.tell(Event{Name: EventDiskTrouble, Reason: err.Error()})
 		},
 	}
 	for _, p := range own.Peers {
@@ -153,52 +153,52 @@ func (r *Replica) raftConfig() consensus.Config {
 
 // Close resigns and stops. The transport and the data directory must
 // outlive it.
-func (r *Replica) Close() error {
+func (n *Node) Close() error {
 	var err error
-	r.closed.Do(func() {
-		r.Resign(r.ctx)
-		r.cancel()
-		r.proposer.Close()
-		err = r.raft.Close()
-		r.tasks.Wait()
+	n.closed.Do(func() {
+		n.Resign(n.ctx)
+		n.cancel()
+		n.proposer.Close()
+		err = n.raft.Close()
+		n.tasks.Wait()
 	})
 	return err
 }
 
 // waitView waits until this node shows what was committed up to index: in the catalog, or when the
 // node is sealed in the state machine.
-func (r *Replica) waitView(ctx context.Context, index uint64) error {
+func (n *Node) waitView(ctx context.Context, index uint64) error {
 	for {
-		if r.cfg.Opened.Sealed() {
-			return r.fsm.Wait(ctx, index)
+		if n.cfg.Opened.Sealed() {
+			return n.fsm.Wait(ctx, index)
 		}
-		err := r.cfg.Opened.WaitOpened(ctx, index)
-		if err == nil || !r.cfg.Opened.Sealed() {
+		err := n.cfg.Opened.WaitOpened(ctx, index)
+		if err == nil || !n.cfg.Opened.Sealed() {
 			return err
 		}
 	}
 }
 
 // leading returns the leadership while this node leads, otherwise KindNotLeader.
-func (r *Replica) leading() (*leadership, error) {
-	if g := r.leadership.Load(); g != nil {
+func (n *Node) leading() (*leadership, error) {
+	if g := n.leadership.Load(); g != nil {
 		return g, nil
 	}
-	return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", r.name)
+	return nil, rpc.Errorf(rpc.KindNotLeader, "node %s does not lead", n.name)
 }
 
-func (r *Replica) noLeader() *rpc.Error {
+func (n *Node) noLeader() *rpc.Error {
 	switch {
-	case r.diskTrouble() != "":
-		return rpc.Errorf(rpc.KindNoQuorum, "no leader: %s", r.diskTrouble())
+	case n.diskTrouble() != "":
+		return rpc.Errorf(rpc.KindNoQuorum, "no leader: %s", n.diskTrouble())
 	default:
 		return rpc.Errorf(rpc.KindNoQuorum, "no leader with a majority of the nodes behind it was found")
 	}
 }
 
 // contextError tells apart that the node is closing from that the caller's time is up.
-func (r *Replica) contextError(kind rpc.Kind, format string, args ...any) *rpc.Error {
-	if r.ctx.Err() != nil {
+func (n *Node) contextError(kind rpc.Kind, format string, args ...any) *rpc.Error {
+	if n.ctx.Err() != nil {
 		return rpc.Errorf(rpc.KindClosed, "the node is stopping")
 	}
 	return rpc.Errorf(kind, format, args...)

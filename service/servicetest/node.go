@@ -11,12 +11,12 @@ import (
 )
 
 // replica is a node's place in the cluster.
-type replica struct{ *Node }
+type gateNode struct{ *Node }
 
-var _ gate.Replica = replica{}
+var _ gate.Node = gateNode{}
 
 // Propose implements gate.Replica.
-func (r replica) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
+func (r gateNode) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 	f := r.note(func(c *Counts) { c.Proposals++ })
 	if f.BeforePropose != nil {
 		f.BeforePropose(t)
@@ -50,7 +50,7 @@ func (r replica) Propose(ctx context.Context, t *fsm.Txn) (fsm.Outcome, error) {
 }
 
 // Confirm implements gate.Replica.
-func (r replica) Confirm(ctx context.Context) error {
+func (r gateNode) Confirm(ctx context.Context) error {
 	f := r.note(func(c *Counts) { c.Confirmations++ })
 	if f.Confirm != nil {
 		if err := f.Confirm(); err != nil {
@@ -64,7 +64,7 @@ func (r replica) Confirm(ctx context.Context) error {
 }
 
 // Lease implements gate.Replica.
-func (r replica) Lease() error {
+func (r gateNode) Lease() error {
 	if f := r.note(func(c *Counts) { c.Leases++ }); f.Lease != nil {
 		return f.Lease()
 	}
@@ -72,7 +72,7 @@ func (r replica) Lease() error {
 }
 
 // AwaitAll implements gate.Replica: every node that keeps up and is not sealed has opened the index.
-func (r replica) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
+func (r gateNode) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
 	if f := r.note(func(c *Counts) { c.Awaits++ }); f.AwaitAll != nil {
 		return f.AwaitAll(ctx, index)
 	}
@@ -93,17 +93,17 @@ func (r replica) AwaitAll(ctx context.Context, index uint64) ([]string, error) {
 }
 
 // Clock implements gate.Replica.
-func (r replica) Clock() int64 {
+func (r gateNode) Clock() int64 {
 	r.cluster.mu.Lock()
 	defer r.cluster.mu.Unlock()
 	return r.cluster.now
 }
 
 // Seen implements gate.Replica. The time that a test moves on has really passed.
-func (r replica) Seen(v *fsm.View) fsm.Clock { return v.Clock() }
+func (r gateNode) Seen(v *fsm.View) fsm.Clock { return v.Clock() }
 
 // Due implements gate.Replica.
-func (r replica) Due(t int64) bool {
+func (r gateNode) Due(t int64) bool {
 	if f := r.note(func(*Counts) {}); f.Due != nil {
 		return f.Due(t)
 	}
