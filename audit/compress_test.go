@@ -309,14 +309,14 @@ func TestCompressionEnds(t *testing.T) {
 	must(t, s.Trouble(), s.Close())
 }
 
-// What docs/audit.md has a timer do lets the node remove what is in the archive, and what is left verifies together with that.
+// What docs/operations/audit.md has a timer do lets the node remove what is in the archive, and what is left verifies together with that.
 func TestShippedFilesGo(t *testing.T) {
-	page, err := os.ReadFile("../docs/audit.md")
+	page, err := os.ReadFile("../docs/operations/audit.md")
 	must(t, err)
 	_, script, _ := strings.Cut(string(page), "```sh\n")
 	script, _, found := strings.Cut(script, "```")
 	if !found {
-		t.Fatal("docs/audit.md has no script")
+		t.Fatal("docs/operations/audit.md has no script")
 	}
 	path, archive := filepath.Join(t.TempDir(), "audit.jsonl"), t.TempDir()
 	s, l := startSigned(t, path, FileOptions{MaxSize: 100 << 10, Compress: true})

@@ -1,5 +1,5 @@
 # One node of a Lockstep cluster, for 'lockstep server --config FILE'. 'lockstep server --config FILE --check' says what is
-# wrong with it. A line that begins with '#' and no blank holds a default. docs/configuration.md lists every setting;
+# wrong with it. A line that begins with '#' and no blank holds a default. docs/reference/configuration.md lists every setting;
 # each is also a variable: api_tls.cert_file is LOCKSTEP_API_TLS_CERT_FILE.
 
 # The certificates below are made on a machine that is no node; the CA's key stays there:

@@ -1,5 +1,5 @@
 # The KMS v2 plugin as a static pod: set the image and the addresses, and copy this file to /etc/kubernetes/manifests on each control plane
-# machine. See docs/kubernetes.md.
+# machine. See docs/integrations/kubernetes-secrets.md.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -29,7 +29,7 @@ const (
 	rulesFile  = "../deploy/prometheus/lockstep.rules.yml"
 	testsFile  = "../deploy/prometheus/lockstep.rules.test.yml"
 	dashboards = "../deploy/grafana/*.json"
-	metricsDoc = "../docs/metrics.md"
+	metricsDoc = "../docs/reference/metrics.md"
 )
 
 // tool returns the path of a program that Debian has. Where it is missing a test is skipped, but not in CI.
@@ -311,7 +311,7 @@ func checkDoors(t *testing.T, c *testcluster.Cluster) {
 
 var tableRow = regexp.MustCompile("(?m)^\\| `(lockstep_\\w+)` \\| ")
 
-// checkTable fails unless nodes tell the metrics that docs/metrics.md has rows of, and no others. Package metrics holds the rows to
+// checkTable fails unless nodes tell the metrics that docs/reference/metrics.md has rows of, and no others. Package metrics holds the rows to
 // what they say.
 func checkTable(t *testing.T, all map[string]*dto.MetricFamily) {
 	t.Helper()
@@ -323,12 +323,12 @@ func checkTable(t *testing.T, all map[string]*dto.MetricFamily) {
 	for _, row := range tableRow.FindAllStringSubmatch(string(doc), -1) {
 		documented[row[1]] = true
 		if all[row[1]] == nil {
-			t.Errorf("docs/metrics.md lists %s, which no node tells", row[1])
+			t.Errorf("docs/reference/metrics.md lists %s, which no node tells", row[1])
 		}
 	}
 	for name := range all {
 		if strings.HasPrefix(name, "lockstep_") && !documented[name] {
-			t.Errorf("docs/metrics.md lacks %s", name)
+			t.Errorf("docs/reference/metrics.md lacks %s", name)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// mover does what docs/moving.md says, in a directory of its own.
+// mover does what docs/integrations/moving-from-aws.md says, in a directory of its own.
 type mover struct {
 	t    *testing.T
 	c    *testcluster.Cluster
@@ -37,7 +37,7 @@ func newMover(t *testing.T, programs ...string) *mover {
 			t.Skip(remedy)
 		}
 	}
-	page, err := os.ReadFile("../docs/moving.md")
+	page, err := os.ReadFile("../docs/integrations/moving-from-aws.md")
 	check(t, err)
 	m := &mover{t: t, page: strings.Split(string(page), "```"), dir: t.TempDir()}
 	m.c = testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
@@ -55,7 +55,7 @@ func (m *mover) follow(text string) {
 			return
 		}
 	}
-	m.t.Fatalf("docs/moving.md has no commands with %q", text)
+	m.t.Fatalf("docs/integrations/moving-from-aws.md has no commands with %q", text)
 }
 
 func (m *mover) run(commands string) string {

@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-kms/lockstep/transport"
 )
 
-// The bounds that all cases share, beyond what the node uses at rest. docs/reliability.md states them.
+// The bounds that all cases share, beyond what the node uses at rest. docs/design/reliability.md states them.
 const (
 	mebibyte     = 1 << 20
 	usualMemory  = 192 * mebibyte // heap and stacks, garbage included

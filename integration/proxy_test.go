@@ -30,10 +30,10 @@ import (
 
 const balancer = "kms.example.com" // of the recipes
 
-// recipe returns the configuration in docs/clients.md whose first line names a file.
+// recipe returns the configuration in docs/deploy/load-balancers.md whose first line names a file.
 func recipe(t *testing.T, file string) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/clients.md")
+	page, err := os.ReadFile("../docs/deploy/load-balancers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,11 +42,11 @@ func recipe(t *testing.T, file string) string {
 			return block
 		}
 	}
-	t.Fatalf("docs/clients.md has no %s", file)
+	t.Fatalf("docs/deploy/load-balancers.md has no %s", file)
 	return ""
 }
 
-// proxies are the load balancers that docs/clients.md has a recipe for: the file of the recipe, what Debian has around it, and how it is run.
+// proxies are the load balancers that docs/deploy/load-balancers.md has a recipe for: the file of the recipe, what Debian has around it, and how it is run.
 var proxies = map[string]struct {
 	file   string
 	around func(t *testing.T, dir, recipe string) string

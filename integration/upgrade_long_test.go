@@ -23,7 +23,7 @@ import (
 // TestRollingUpgrade exchanges the program of a cluster of each release, one node after the other, goes back with one
 // node, and forward again, all under load: no crypto call on the nodes that are up fails, no acknowledged key is lost,
 // and the nodes' states are equal all the while. Then the level is taken, and that release has no way in or back. The
-// commands are those of docs/upgrades.md.
+// commands are those of docs/deploy/upgrades.md.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for release := range testcluster.Commits {
@@ -132,10 +132,10 @@ func (u *upgrade) between(n *testcluster.Node, release int) {
 	}
 }
 
-// follow does what a section of docs/upgrades.md says, in its block of that number, and returns what the commands say.
+// follow does what a section of docs/deploy/upgrades.md says, in its block of that number, and returns what the commands say.
 func (u *upgrade) follow(section string, block int) string {
 	u.t.Helper()
-	return follow(u.t, u.c, "upgrades.md", section, block)
+	return follow(u.t, u.c, "deploy/upgrades.md", section, block)
 }
 
 // leftBehind starts a node with a release that the cluster has left behind, with its data or as a new one: it has no part in anything,

@@ -185,7 +185,7 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 	var cfg Config
 	v := reflect.ValueOf(&cfg).Elem()
 	texts := map[reflect.Kind]string{reflect.String: "x", reflect.Bool: "true", reflect.Int: "7", reflect.Int64: "7", reflect.Uint64: "7", reflect.Slice: "a=b:1"}
-	doc, err := os.ReadFile("../docs/configuration.md")
+	doc, err := os.ReadFile("../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 			t.Errorf("--%s cannot be set from text: %v", s.Flag, err)
 		}
 		if !strings.Contains(string(doc), "`"+s.Env+"` | "+s.Help) {
-			t.Errorf("docs/configuration.md does not say of %s: %s", s.Env, s.Help)
+			t.Errorf("docs/reference/configuration.md does not say of %s: %s", s.Env, s.Help)
 		}
 	}
 }

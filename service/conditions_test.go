@@ -182,13 +182,13 @@ var untried = map[string]string{
 	"kms:key":       "a type of resources",
 }
 
-// Every condition key that the code or docs/access.md knows has a trial, is in that page, and is no mistake to policy lint.
+// Every condition key that the code or docs/reference/access.md knows has a trial, is in that page, and is no mistake to policy lint.
 func TestEveryConditionKeyIsTried(t *testing.T) {
 	tried := maps.Clone(untried)
 	for _, x := range trials {
 		tried[family(x.key)] = "here"
 	}
-	page, err := os.ReadFile("../docs/access.md")
+	page, err := os.ReadFile("../docs/reference/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +222,7 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 			t.Errorf("%s has no row in trials", name)
 		}
 		if inPage[name] == "" && untried[name] == "" {
-			t.Errorf("%s is not in docs/access.md", name)
+			t.Errorf("%s is not in docs/reference/access.md", name)
 		}
 		d, err := policy.Parse(policy.IdentityPolicy, string(permit("kms:*", "*", `{"Null":{"`+cmp.Or(inPage[name], name)+`":"true"}}`)))
 		if err != nil {

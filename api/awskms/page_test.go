@@ -52,10 +52,10 @@ func cell(t reflect.Type) string {
 	return strings.Join(names, ", ")
 }
 
-// TestPageOfCompatibility holds docs/aws-compatibility.md to the shapes: every operation and every structure has one row
+// TestPageOfCompatibility holds docs/reference/aws-kms.md to the shapes: every operation and every structure has one row
 // that names all of its members, and there are no others.
 func TestPageOfCompatibility(t *testing.T) {
-	page, err := os.ReadFile("../../docs/aws-compatibility.md")
+	page, err := os.ReadFile("../../docs/reference/aws-kms.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -202,7 +202,7 @@ func TestEveryIdentityOperationIsServed(t *testing.T) {
 
 // The page says of every operation what is served of it, and of no other.
 func TestThePageAgrees(t *testing.T) {
-	const page = "../../docs/aws-compatibility-iam.md"
+	const page = "../../docs/reference/aws-iam.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

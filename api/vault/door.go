@@ -1,5 +1,5 @@
 // Package vault is the door for clients of HashiCorp Vault's and OpenBao's HTTP API. It has a listener of its own, because its
-// paths collide with those of the REST door. docs/vault.md lists what it serves.
+// paths collide with those of the REST door. docs/reference/vault.md lists what it serves.
 //
 // The door keeps no state and decides nothing: a token is an access key or a session, a transit key is a key with an alias, and
 // every request becomes one or more ordinary calls of the gate, which are recorded under one request id.

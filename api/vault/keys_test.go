@@ -32,7 +32,7 @@ func TestLifeOfAKey(t *testing.T) {
 	c.send("DELETE", "transit/keys/k", "").is(204)
 	c.get("transit/keys/k").is(404)
 
-	// The way back that docs/vault.md gives.
+	// The way back that docs/reference/vault.md gives.
 	c.direct(kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: arn})
 	c.direct(kms.OpEnableKey, &kms.KeyRequest{KeyID: arn})
 	c.direct(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/k", TargetKeyID: arn})

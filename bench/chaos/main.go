@@ -1,4 +1,4 @@
-// Command chaos runs random schedules of faults against whole clusters and prints one summary. docs/reliability.md is the manual.
+// Command chaos runs random schedules of faults against whole clusters and prints one summary. docs/design/reliability.md is the manual.
 package main
 
 import (

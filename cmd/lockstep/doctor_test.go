@@ -40,7 +40,7 @@ func TestAdviceCanBeTyped(t *testing.T) {
 
 // Every reason for which a node is not well has an advice.
 func TestReasonsHaveAdvice(t *testing.T) {
-	page, err := os.ReadFile("../../docs/troubleshooting.md")
+	page, err := os.ReadFile("../../docs/operations/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}

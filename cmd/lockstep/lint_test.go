@@ -47,7 +47,7 @@ func TestPolicyLintIsSilentOnExamples(t *testing.T) {
 			lint("guides", kind, `{"Version":"2012-10-17","Statement":[`+statements+`]}`)
 		}
 	}
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

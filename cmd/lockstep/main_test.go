@@ -113,7 +113,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 // Who changes a setting of the cluster finds it in the command's help and in the documentation.
 func TestSettingsOfTheClusterAreExplained(t *testing.T) {
 	_, help, _ := lockstep(t, nil, "", "setting", "--help")
-	page, err := os.ReadFile("../../docs/configuration.md")
+	page, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestSettingsOfTheClusterAreExplained(t *testing.T) {
 			t.Errorf("'lockstep setting --help' does not explain %s", name)
 		}
 		if row := "\n| `" + name + "` | "; !strings.Contains(string(page), row) || !strings.Contains(string(page), " | `"+s.Default+"` |\n") {
-			t.Errorf("docs/configuration.md has no row of %s with the default %s", name, s.Default)
+			t.Errorf("docs/reference/configuration.md has no row of %s with the default %s", name, s.Default)
 		}
 	}
 }

@@ -122,7 +122,7 @@ func TestPagesNameCommands(t *testing.T) {
 	}
 }
 
-// The versions that docs/integrations.md calls tested are those that the tests of integration/clients build with.
+// The versions that docs/integrations/README.md calls tested are those that the tests of integration/clients build with.
 func TestIntegrationsNameTestedVersions(t *testing.T) {
 	var used string
 	for _, file := range []string{"go.mod", "generated/testdata/go.mod", "tools/tools_test.go"} {
@@ -132,7 +132,7 @@ func TestIntegrationsNameTestedVersions(t *testing.T) {
 		}
 		used += string(text)
 	}
-	versions := regexp.MustCompile(`\b\d+\.\d+\.\d+\b`).FindAllString(pages(t)["../../docs/integrations.md"], -1)
+	versions := regexp.MustCompile(`\b\d+\.\d+\.\d+\b`).FindAllString(pages(t)["../../docs/integrations/README.md"], -1)
 	for _, version := range versions {
 		if !regexp.MustCompile(`v` + regexp.QuoteMeta(version) + `\b`).MatchString(used) {
 			t.Errorf("no test builds with version %s", version)
@@ -143,11 +143,11 @@ func TestIntegrationsNameTestedVersions(t *testing.T) {
 	}
 }
 
-// What docs/troubleshooting.md quotes is what the product says. "..." in a message stands for what a format fills in.
+// What docs/operations/troubleshooting.md quotes is what the product says. "..." in a message stands for what a format fills in.
 func TestTroubleshootingQuotesTheProduct(t *testing.T) {
 	said := append(texts(t), syscall.ECONNREFUSED.Error(), syscall.EADDRINUSE.Error())
 	quoted := 0
-	for line := range strings.Lines(pages(t)["../../docs/troubleshooting.md"]) {
+	for line := range strings.Lines(pages(t)["../../docs/operations/troubleshooting.md"]) {
 		if !strings.HasPrefix(line, "| `") {
 			continue
 		}

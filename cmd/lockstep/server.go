@@ -37,7 +37,7 @@ func newServerCommand() *cobra.Command {
 		Long: `Runs one node until it is interrupted. It then fails its health check but keeps serving for stop_delay, so
 that load balancers can move traffic away, and shuts down cleanly. A second signal skips the wait.
 
-Settings come from the YAML file, then from LOCKSTEP_* variables, then from flags; docs/configuration.md lists
+Settings come from the YAML file, then from LOCKSTEP_* variables, then from flags; docs/reference/configuration.md lists
 them. An unknown setting in the file is an error.
 
 --check validates the configuration and certificates as at startup, reports how a development node differs

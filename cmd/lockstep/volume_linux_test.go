@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// volumeRig has the key and the credentials of docs/volumes.md, and an image file, disk. None of these tests needs dm-crypt.
+// volumeRig has the key and the credentials of docs/integrations/volumes.md, and an image file, disk. None of these tests needs dm-crypt.
 type volumeRig struct {
 	*shell
 	node *servicetest.Node
@@ -30,10 +30,10 @@ func newVolumeRig(t *testing.T) *volumeRig {
 	return r
 }
 
-// follow runs the block of docs/volumes.md that has a text.
+// follow runs the block of docs/integrations/volumes.md that has a text.
 func (r *volumeRig) follow(text string) {
 	r.t.Helper()
-	page, err := os.ReadFile("../../docs/volumes.md")
+	page, err := os.ReadFile("../../docs/integrations/volumes.md")
 	for block := range strings.SplitSeq(strings.ReplaceAll(string(page), "/dev/sdb", "disk"), "```") {
 		if script, ok := strings.CutPrefix(block, "sh\n"); ok && strings.Contains(script, text) && !strings.Contains(script, "/dev/") {
 			r.ok(script)

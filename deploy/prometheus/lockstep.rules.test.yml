@@ -740,7 +740,7 @@ tests:
             exp_annotations:
               summary: "The disk of the audit directory of a is full in 6d 22h 40m 0s"
               description: "So it is at the pace of the last 6 hours. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
-              runbook: "Add space, or bound what is kept of the audit trail: audit.retain and audit.retain_size, or have files go once they are in an archive (docs/audit.md). Leave audit.compress on."
+              runbook: "Add space, or bound what is kept of the audit trail: audit.retain and audit.retain_size, or have files go once they are in an archive (docs/operations/audit.md). Leave audit.compress on."
   - name: LockstepDiskFills is silent
     interval: 1m
     input_series:

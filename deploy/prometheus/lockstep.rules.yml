@@ -1,7 +1,7 @@
 # Alerts of a Lockstep cluster. A job of Prometheus is one cluster, see prometheus.yml.
 #
 # severity critical: something is refused or will be soon, somebody should look now. warning: look today.
-# The annotation runbook says what to do first; docs/operations.md explains the words.
+# The annotation runbook says what to do first; docs/operations/README.md explains the words.
 groups:
   - name: lockstep-nodes
     rules:
@@ -181,7 +181,7 @@ groups:
         annotations:
           summary: "The disk of the {{ $labels.directory }} directory of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}"
           description: "So it is at the pace of the last 6 hours. Below 64 MiB the node takes no changes; with a full audit disk it refuses everything."
-          runbook: "Add space, or bound what is kept of the audit trail: audit.retain and audit.retain_size, or have files go once they are in an archive (docs/audit.md). Leave audit.compress on."
+          runbook: "Add space, or bound what is kept of the audit trail: audit.retain and audit.retain_size, or have files go once they are in an archive (docs/operations/audit.md). Leave audit.compress on."
       - alert: LockstepDiskFull
         expr: lockstep_disk_free_bytes < 256e6
         for: 1m
@@ -313,4 +313,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses requests: {{ $labels.queue }} is full"
           description: "More requests come than the node takes at a time; those beyond are answered 429 or 503."
-          runbook: "Spread the load over the nodes, or raise limits.max_concurrent where processors are idle (docs/operations.md, Load)."
+          runbook: "Spread the load over the nodes, or raise limits.max_concurrent where processors are idle (docs/operations/README.md, Load)."

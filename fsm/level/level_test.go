@@ -132,9 +132,9 @@ func TestEveryFeatureIsAskedFor(t *testing.T) {
 	}
 }
 
-// Operators find in docs/upgrades.md what each level adds.
+// Operators find in docs/deploy/upgrades.md what each level adds.
 func TestPageOfUpgrades(t *testing.T) {
-	page, err := os.ReadFile("../../docs/upgrades.md")
+	page, err := os.ReadFile("../../docs/deploy/upgrades.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestPageOfUpgrades(t *testing.T) {
 		_, row, found := strings.Cut(string(page), fmt.Sprintf("\n| %d | ", level))
 		row, _, _ = strings.Cut(row, "\n")
 		if !found {
-			t.Errorf("docs/upgrades.md has no row of format version %d", level)
+			t.Errorf("docs/deploy/upgrades.md has no row of format version %d", level)
 		}
 		for _, f := range Table {
 			if f.Level == level && !strings.Contains(row, f.Name) {

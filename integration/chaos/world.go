@@ -1,6 +1,6 @@
 // Package chaos plays schedules of faults and operators' actions against a whole cluster while users work, and has package check judge
 // what they saw. It knows the cluster only from outside: by its API, its messages and its files. So the same schedule runs on
-// simulated machines (package simulated) and on real processes (package processes). docs/reliability.md is the manual.
+// simulated machines (package simulated) and on real processes (package processes). docs/design/reliability.md is the manual.
 package chaos
 
 import (

@@ -2,7 +2,7 @@
 // suspension, file locks and identities, signals between a process and its children. There is one file for each system.
 //
 // It promises the same functions everywhere, and that a protection which a system does not have is left out in silence here and named in
-// docs/security.md. The invariant that matters most: LockFile never lets two processes have one file.
+// docs/design/security.md. The invariant that matters most: LockFile never lets two processes have one file.
 package platform
 
 import (

@@ -53,9 +53,9 @@ func TestReleased(t *testing.T) {
 	released.Hold(t, "metrics", lines)
 }
 
-// The tables of docs/metrics.md have a row of each metric.
+// The tables of docs/reference/metrics.md have a row of each metric.
 func TestPageOfMetrics(t *testing.T) {
-	page, err := os.ReadFile("../../docs/metrics.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestPageOfMetrics(t *testing.T) {
 		}
 		row := fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
 		if !strings.Contains(string(page), row) {
-			t.Errorf("docs/metrics.md lacks\n%s", row)
+			t.Errorf("docs/reference/metrics.md lacks\n%s", row)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func TestEveryOperation(t *testing.T) {
 	r.errors(*who.Account)
 	r.ends()
 
-	page, err := os.ReadFile("../../../docs/aws-compatibility-iam.md")
+	page, err := os.ReadFile("../../../docs/reference/aws-iam.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,7 +74,7 @@ func (s apiServer) read(stored []byte, wantStale bool) error {
 
 func TestAPIServer(t *testing.T) {
 	c := cluster.Start(t, cluster.Options{TLS: true})
-	m := c.Manual(t, "kubernetes.md")
+	m := c.Manual(t, "integrations/kubernetes-secrets.md")
 	m.Run(m.Block("user create"))
 	config := m.Write("encryption.yaml", m.Block("EncryptionConfiguration", "/run/lockstep-kubernetes", m.Dir))
 	socket := m.Dir + "/kms.sock"

@@ -1,4 +1,4 @@
-// Package mariadb runs Debian's MariaDB with encrypted tables against a cluster, set up by the code blocks of docs/databases.md.
+// Package mariadb runs Debian's MariaDB with encrypted tables against a cluster, set up by the code blocks of docs/integrations/databases.md.
 package mariadb
 
 import (
@@ -149,7 +149,7 @@ func newSite(t *testing.T) *site {
 	}
 	c := cluster.Start(t, cluster.Options{TLS: true})
 	s := &site{T: t, cluster: c, dir: t.TempDir(), balancer: cluster.SpareAddress(t)}
-	printed := strings.Fields(s.shell(s.block("databases.md", "user create")))
+	printed := strings.Fields(s.shell(s.block("integrations/databases.md", "user create")))
 	names := []string{"TOKEN", printed[len(printed)-1], "/etc/lockstep/ca.pem", c.CAFile, "127.0.0.1:8400", s.balancer, "kms.example.com:8400", s.balancer}
 	for i, url := range c.Vault {
 		names = append(names, fmt.Sprintf("kms%d.example.com:8400", i+1), strings.TrimPrefix(url, "https://"))
@@ -164,7 +164,7 @@ innodb-buffer-pool-size=32M
 innodb-encryption-rotation-iops=10000
 hashicorp-key-management-cache-version-timeout=200
 `
-	for name, text := range map[string]string{"my.cnf": s.block("databases.md", "[mariadb]") + own, "haproxy.cfg": s.block("databases.md", "mode tcp")} {
+	for name, text := range map[string]string{"my.cnf": s.block("integrations/databases.md", "[mariadb]") + own, "haproxy.cfg": s.block("integrations/databases.md", "mode tcp")} {
 		if text = strings.NewReplacer(names...).Replace(text); strings.Contains(text, "example.com") {
 			t.Fatalf("%s names a host that is not the test's", name)
 		}
@@ -183,7 +183,7 @@ hashicorp-key-management-cache-version-timeout=200
 func TestMariaDB(t *testing.T) {
 	s := newSite(t)
 	c := s.cluster
-	if out := s.shell(s.block("secrets.md", "secret put")); strings.Count(out, "correct horse") != 2 {
+	if out := s.shell(s.block("reference/secrets.md", "secret put")); strings.Count(out, "correct horse") != 2 {
 		t.Errorf("the example of secrets.md prints %s", out)
 	}
 	s.shell("lockstep key create --alias alias/cards; lockstep secret put mariadb/7 --random data --key alias/cards")
@@ -209,16 +209,16 @@ func TestMariaDB(t *testing.T) {
 	s.must(os.CopyFS(s.path("backup"), os.DirFS(s.path("data"))))
 	s.restart(os.Kill)
 
-	leader := c.Manual(t, "databases.md").Leader()
+	leader := c.Manual(t, "integrations/databases.md").Leader()
 	c.Kill(t, leader)
 	works("the leader is killed")
 	s.restart(os.Kill)
 	works("the database has crashed, too")
 	c.Restart(t, leader)
 
-	s.shell("lockstep key rotate alias/kv/mariadb\n" + strings.Repeat(s.block("databases.md", "--random data\n"), 11)) // more than Vault keeps
+	s.shell("lockstep key rotate alias/kv/mariadb\n" + strings.Repeat(s.block("integrations/databases.md", "--random data\n"), 11)) // more than Vault keeps
 	s.await("the rotation", func() bool {
-		return strings.Contains(s.sql(s.block("databases.md", "MIN_KEY_VERSION")), "shop/orders\t12\t12")
+		return strings.Contains(s.sql(s.block("integrations/databases.md", "MIN_KEY_VERSION")), "shop/orders\t12\t12")
 	})
 	s.restart(syscall.SIGTERM)
 	works("after a rotation and a restart")

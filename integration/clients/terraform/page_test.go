@@ -12,9 +12,9 @@ import (
 	tagging "github.com/aws/aws-sdk-go-v2/service/resourcegroupstaggingapi"
 )
 
-// TestRightsOfThePage makes a user of the policy in docs/terraform.md and does as that user what the page says it is for.
+// TestRightsOfThePage makes a user of the policy in docs/integrations/terraform.md and does as that user what the page says it is for.
 func TestRightsOfThePage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/terraform.md")
+	page, err := os.ReadFile("../../../docs/integrations/terraform.md")
 	if err != nil {
 		t.Fatal(err)
 	}

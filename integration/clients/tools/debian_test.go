@@ -29,11 +29,11 @@ func need(t *testing.T, packages, program string, args ...string) {
 	}
 }
 
-// sample returns the code block of docs/integrations.md that contains marker, pointed at the cluster.
+// sample returns the code block of docs/integrations/README.md that contains marker, pointed at the cluster.
 // The block must set an endpoint: these clients ignore AWS_ENDPOINT_URL and would call AWS.
 func sample(t *testing.T, c *cluster.Cluster, marker string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/integrations.md")
+	page, err := os.ReadFile("../../../docs/integrations/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func sample(t *testing.T, c *cluster.Cluster, marker string) string {
 			return strings.NewReplacer(endpoint, strings.TrimPrefix(c.URL, "https://"), "/etc/lockstep/ca.pem", c.CAFile).Replace(code)
 		}
 	}
-	t.Fatalf("docs/integrations.md has no block with %s and %s", marker, endpoint)
+	t.Fatalf("docs/integrations/README.md has no block with %s and %s", marker, endpoint)
 	return ""
 }
 

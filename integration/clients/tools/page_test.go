@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestPageOfIntegrations runs the commands of docs/integrations.md for sops and cosign.
+// TestPageOfIntegrations runs the commands of docs/integrations/README.md for sops and cosign.
 func TestPageOfIntegrations(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/integrations.md")
+	page, err := os.ReadFile("../../../docs/integrations/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
