@@ -40,7 +40,7 @@ func Hold(t *testing.T, name string, now []string) {
 // HoldRelease is Hold for one release.
 func HoldRelease(t *testing.T, release int, name string, now []string) {
 	t.Helper()
-	dir := filepath.Join(Source(t), "integration", "released")
+	dir := filepath.Join(Source(t), "internal", "testutil", "released")
 	path := filepath.Join(dir, fmt.Sprint("release", release), name+".txt")
 	now = slices.Compact(slices.Sorted(slices.Values(now)))
 	if os.Getenv("LOCKSTEP_RELEASED") == fmt.Sprint(release) {
