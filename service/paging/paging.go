@@ -3,6 +3,7 @@ package paging
 
 import (
 	"cmp"
+	"crypto/hmac"
 	"encoding/base64"
 
 	"github.com/lockstep-kms/lockstep/kms"
@@ -62,10 +63,14 @@ func after(r *gate.Request, marker string) (string, error) {
 		return "", nil
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(marker)
-	if err != nil || len(raw) < markerMAC || string(macOf(r, string(raw[markerMAC:]))) != string(raw[:markerMAC]) {
+	if err != nil || len(raw) < markerMAC {
 		return "", ErrMarker()
 	}
-	return string(raw[markerMAC:]), nil
+	mac, place := raw[:markerMAC], string(raw[markerMAC:])
+	if !hmac.Equal(mac, macOf(r, place)) {
+		return "", ErrMarker()
+	}
+	return place, nil
 }
 
 // ErrMarker refuses a marker that the listing did not give.
