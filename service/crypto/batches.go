@@ -114,7 +114,7 @@ type pairing struct {
 func serveBatch[Item any](r *gate.Request, items []Item, serve func(*batch, *Item, *kms.BatchResult) (*pairing, error)) (any, error) {
 	b := &batch{r: r, decided: make(map[pairID]*pairing, len(items)), allowed: map[[16]byte]*pairing{}}
 	answer := &kms.BatchAnswer{Results: make([]kms.BatchResult, len(items))}
-	defer func() { r.Parts, r.UsedKeys = b.parts(), 0 }() // also of a call that fails halfway
+	defer func() { r.SetParts(b.parts()) }() // also of a call that fails halfway
 	for i := range items {
 		out := &answer.Results[i]
 		p, err := serve(b, &items[i], out)
@@ -173,10 +173,9 @@ func (b *batch) pair(key [16]byte, context map[string]string, malformed error, d
 		p.key, p.resource = first.key, first.resource
 		return p
 	}
-	b.r.SawContext = false
-	p.key, p.refusal = decide()
+	contextual := b.r.DependsOnContext(func() { p.key, p.refusal = decide() })
 	p.resource = b.r.TakeResource()
-	if p.refusal == nil && !b.r.SawContext {
+	if p.refusal == nil && !contextual {
 		b.allowed[key] = p
 	}
 	return p

@@ -106,16 +106,15 @@ func ready(r *gate.Request, k *catalog.Key) error {
 	}
 	if err := kms.CheckState(r.Op.States, state, k.ARN); err != nil {
 		if state == kms.StatePendingDeletion || state == kms.StatePendingReplicaDeletion {
-			r.PendingDeletion = k
+			r.NotePendingDeletion(k)
 		}
 		return err
 	}
 	if r.Op.Usage != "" && k.Usage != r.Op.Usage {
 		return kms.Errorf(kms.CodeInvalidKeyUsage, "%s key usage is %s which is not valid for %s.", k.ARN, k.Usage, r.Op.Name)
 	}
-	if r.Op.Used && r.UsedKeys < len(r.Used) {
-		r.Used[r.UsedKeys] = k
-		r.UsedKeys++
+	if r.Op.Used {
+		r.NoteKeyUsed(k)
 	}
 	if k.Spec != kms.SymmetricDefault && k.Usage != kms.GenerateVerifyMac {
 		return r.TakeTurn()
@@ -362,7 +361,7 @@ func sourceKey(r *gate.Request, s source) (*catalog.Key, error) {
 		}
 		return k, err
 	}
-	if err := r.OpenTokens(r.Tokens); err != nil { // before the key is looked up, so the refusal does not depend on it
+	if err := r.OpenTokens(); err != nil { // before the key is looked up, so the refusal does not depend on it
 		return nil, err
 	}
 	k, err := r.View.Key(r.Scope, header.KeyID)

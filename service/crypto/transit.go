@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/internal/secret"
@@ -99,13 +98,7 @@ func ofTransit(f *gate.Facts, name string) (policy.Values, bool) {
 
 // noteChosen records a parameter that depends on the key. The last decision of a request counts.
 func noteChosen[T ~string](r *gate.Request, name string, value T) {
-	for i := range r.Parameters {
-		if r.Parameters[i].Key == name {
-			r.Parameters = slices.Delete(r.Parameters, i, i+1)
-			break
-		}
-	}
-	r.Note(name, string(value))
+	r.ReplaceNote(name, string(value))
 }
 
 // transitKey returns the request's key, authorized and ready.

@@ -17,10 +17,46 @@ func (s *Gate) Background(ctx context.Context) (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Request{Gate: s, Ctx: ctx, Call: &Call{Source: systemSource}, started: s.Now()}
-	r.Hold, r.held = hold, true
+	r := s.newRequest(ctx, &Call{Source: systemSource})
+	r.hold, r.held = hold, true
 	r.refreshView()
 	return r, nil
+}
+
+// Background is Gate.Background for an operation that commits transactions of its own.
+func (r *Request) Background(ctx context.Context) (*Request, error) { return r.gate.Background(ctx) }
+
+// BackgroundForCaller is Background for work whose audit events name the caller of r as their cause.
+func (r *Request) BackgroundForCaller(ctx context.Context) (*Request, error) {
+	b, err := r.gate.Background(ctx)
+	if err == nil {
+		b.Principal, b.Call = r.Principal, r.Call
+	}
+	return b, err
+}
+
+// BackgroundIn is Background for work in one account and region.
+func (s *Gate) BackgroundIn(ctx context.Context, scope kms.Scope) (*Request, error) {
+	r, err := s.Background(ctx)
+	if err == nil {
+		r.Scope = scope
+	}
+	return r, err
+}
+
+// CommitAsCaller is Commit for a change that needs the caller's rights. It authenticates the caller before each plan,
+// and the transaction guards the records that authorized the plan.
+func (r *Request) CommitAsCaller(ctx context.Context, plan func() (*Change, error)) (done bool, err error) {
+	guarding := r.guarding
+	r.guarding = true
+	defer func() { r.guarding = guarding }()
+	return r.Commit(ctx, func() (*Change, error) {
+		c, err := r.attempt(func(*Request) (any, error) { return plan() })
+		if err != nil {
+			return nil, err
+		}
+		return c.(*Change), nil
+	})
 }
 
 // Commit decides and proposes until no other change comes in between. If plan returns nil, there is nothing to do.
@@ -32,7 +68,7 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 		}
 		txn := fsm.Txn{ID: newTxnID(), Event: c.Event, Based: r.based(), Writes: c.Writes, ScopeGuards: c.Below,
 			Guards: r.guards(c.Guards)}
-		outcome, err := r.Node.Propose(ctx, &txn)
+		outcome, err := r.gate.Node.Propose(ctx, &txn)
 		if err != nil {
 			if nodeWide(err) {
 				err = &Unheard{err}
@@ -58,10 +94,10 @@ func (r *Request) Commit(ctx context.Context, plan func() (*Change, error)) (don
 // written later.
 func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, details ...audit.Pair) error {
 	rec := audit.Record{
-		Time: r.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.NodeName, AccountID: s.Account}, Recipient: s.Account,
+		Time: r.gate.Now(), RequestID: r.Call.RequestID, Source: "kms.amazonaws.com", Name: name, Region: s.Region, SourceIP: systemSource, UserAgent: systemSource,
+		Identity: audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName, AccountID: s.Account}, Recipient: s.Account,
 		Service: true, Details: append(audit.Texts("keyId", arn), details...), Resources: []audit.Resource{{ARN: arn, AccountID: s.Account, Type: TypeKey}},
-		Node: r.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
+		Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
 	}
 	if p := r.Principal; p != nil { // who caused it
 		rec.Identity = identityOf(p, r.started)
@@ -71,11 +107,16 @@ func (r *Request) AuditEvent(name string, s kms.Scope, arn string, err error, de
 		e := kms.AsError(err)
 		rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
 	}
-	blocked := r.Audit.Append(&rec)
+	blocked := r.gate.Audit.Append(&rec)
 	if blocked != nil {
-		r.Audit.Later(rec)
+		r.gate.Audit.Later(rec)
 	}
 	return blocked
+}
+
+// ObserveScheduled tells the observer how scheduled work ended. The event is one of kms.ScheduledEvents.
+func (r *Request) ObserveScheduled(event string, err error) {
+	r.gate.Observer.Scheduled(event, kms.CodeOf(err))
 }
 
 // Unheard is an error of proposing that the next transaction would have, too.

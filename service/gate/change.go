@@ -66,10 +66,10 @@ func (c *Change) RequireBelow(r *Request, scope fsm.ScopeID, most uint64, who, w
 // change decides and proposes until no other change comes in between, for contendedFor at most. After a conflict it queues with this
 // node's other changes of the same record. It also queues if others are waiting already.
 func (r *Request) change(ctx context.Context) (any, error) {
-	if err := r.Audit.Healthy(); err != nil {
+	if err := r.gate.Audit.Healthy(); err != nil {
 		return nil, err
 	}
-	r.Guarding = true
+	r.guarding = true
 	until := time.Now().Add(contendedFor)
 	var leave func() // leaves the lane; nil if it is in none
 	defer func() {
@@ -84,9 +84,9 @@ func (r *Request) change(ctx context.Context) (any, error) {
 			return nil, err
 		}
 		if leave == nil && len(txn.Writes) > 0 {
-			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); met || r.lanes.Busy(ref) {
+			if ref := (fsm.Ref{Kind: txn.Writes[0].Kind, ID: txn.Writes[0].ID}); met || r.gate.lanes.Busy(ref) {
 				patience, cancel := context.WithDeadline(ctx, until)
-				leave, err = r.lanes.Enter(patience, r.Principal.Account, ref)
+				leave, err = r.gate.lanes.Enter(patience, r.Principal.Account, ref)
 				cancel()
 				if err != nil {
 					return nil, err
@@ -95,7 +95,7 @@ func (r *Request) change(ctx context.Context) (any, error) {
 				continue
 			}
 		}
-		outcome, err := r.Node.Propose(ctx, &txn)
+		outcome, err := r.gate.Node.Propose(ctx, &txn)
 		if err != nil {
 			return nil, err
 		}
@@ -132,7 +132,7 @@ func (r *Request) mayDecideAgain(txn *fsm.Txn) error {
 		return kms.Errorf(kms.CodeUnavailable, "A backup is being restored, so no key material or secret is written "+
 			"now. Try again in a minute.").RetryIn(time.Second)
 	}
-	return r.Hold.Sealing()
+	return r.hold.Sealing()
 }
 
 func errContended() error {
@@ -144,7 +144,7 @@ func errContended() error {
 // authorized like a read. If this call has sent the writes, it may itself be the first one, proposed twice.
 func (r *Request) repeat(ctx context.Context, refs []fsm.Ref, sent bool) (answer any, err error) {
 	if err = r.confirm(ctx); err == nil {
-		answer, err = r.Attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
+		answer, err = r.attempt(func(r *Request) (any, error) { return r.handler.replay(r, &Records{r, refs}) })
 	}
 	if err != nil && sent && kms.CodeOf(err).Class() == kms.ClassUnavailable { // which would say that nothing was changed
 		return nil, kms.Errorf(kms.CodeOutcomeUnknown, "This node cannot answer for the change now. Repeat the request with the same idempotency key.").WithCause(err)
@@ -188,7 +188,7 @@ func (r *Request) plan(txn *fsm.Txn) (any, error) {
 // LogNow is the time of what the request dates, in ms: the voters' clocks, and not before the last change unless wrong
 // clocks have dated that.
 func (r *Request) LogNow() int64 {
-	now := r.Node.Clock()
+	now := r.gate.Node.Clock()
 	if last := r.View.LogTime(); last-now <= fsm.TimeAhead {
 		return max(now, last)
 	}
@@ -196,7 +196,7 @@ func (r *Request) LogNow() int64 {
 }
 
 // based is what a transaction that is built now has as Based.
-func (r *Request) based() int64 { return max(r.Node.Clock(), r.View.LogTime()) }
+func (r *Request) based() int64 { return max(r.gate.Node.Clock(), r.View.LogTime()) }
 
 // newTxnID returns a random transaction id.
 func newTxnID() (id fsm.TxnID) {

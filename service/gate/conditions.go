@@ -18,7 +18,7 @@ import (
 // asks. https://docs.aws.amazon.com/kms/latest/developerguide/policy-conditions.html
 type Facts struct {
 	Request           *Request
-	Handler           *Handler            // the operation that is decided on; by default that of the call
+	Op                *kms.Operation      // the operation that is decided on; by default that of the call
 	Message           any                 // its message; by default that of the call
 	Action            string              // of the policy language
 	Owner             string              // account of the resource
@@ -42,7 +42,7 @@ type Facts struct {
 
 // context returns the encryption context, and notes that the decision depends on it.
 func (f *Facts) context() map[string]string {
-	f.Request.SawContext = true
+	f.Request.sawContext = true
 	return f.EncryptionContext
 }
 
@@ -103,8 +103,12 @@ func (f *Facts) Lookup(name, sub string) (policy.Values, bool) {
 			return v, ok
 		}
 	}
-	if f.Handler != nil && f.Handler.conditions != nil && sub == "" {
-		return f.Handler.conditions(f, name)
+	handler := r.handler
+	if f.Op != nil {
+		handler = r.gate.Handlers[f.Op]
+	}
+	if handler != nil && handler.conditions != nil && sub == "" {
+		return handler.conditions(f, name)
 	}
 	return policy.Values{}, false
 }
@@ -190,7 +194,7 @@ func (f *Facts) aliases() []string {
 	if uint64(len(all)) != r.View.Members(scope) {
 		f.Err = kms.Errorf(kms.CodeUnavailable, "An alias of the key cannot be read on this node.")
 	}
-	if r.Guarding {
+	if r.guarding {
 		r.scanned = append(r.scanned, r.View.Unchanged(scope))
 	}
 	names := make([]string, len(all))

@@ -129,7 +129,7 @@ func takeKeyID(r *Request, m *validate.Field, v reflect.Value) error {
 }
 
 func takeGrantTokens(r *Request, m *validate.Field, v reflect.Value) error {
-	r.Tokens = v.Interface().([]string)
+	r.tokens = v.Interface().([]string)
 	return m.Refuse("", v)
 }
 

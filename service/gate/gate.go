@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/auth"
@@ -63,12 +62,11 @@ func New(c Config, t *Table) *Gate {
 // Do serves one call: it authenticates the caller, authorizes and carries out the operation, and writes the audit record.
 // Errors are *kms.Error. With an error, Result says which state the decision was made on; it is nil if there was none.
 func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
-	r := requests.Get().(*Request)
-	r.Gate, r.Call, r.Op, r.started = s, c, c.Operation.For(c.Request), s.Now()
-	r.traced = trace.From(ctx).Trace
-	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: r.traced})
-	r.Ctx = ctx
-	r.Parameters = r.noted[:0]
+	traced := trace.From(ctx).Trace
+	ctx = trace.With(ctx, trace.Request{ID: c.RequestID, Trace: traced})
+	r := s.newRequest(ctx, c)
+	r.Op, r.traced = c.Operation.For(c.Request), traced
+	r.parameters = r.noted[:0]
 	if r.handler = s.Handlers[r.Op]; r.handler == nil {
 		return nil, kms.Errorf(kms.CodeUnsupported, "The operation is not known to this release.")
 	}
@@ -82,15 +80,8 @@ func (s *Gate) Do(ctx context.Context, c *Call) (*Result, error) {
 	result, err := s.do(ctx, r)
 	ended = true
 	r.observe(err)
-	if r.Op.Crypto && err == nil { // other operations may leave a goroutine behind that has r
-		*r = Request{}
-		requests.Put(r)
-	}
 	return result, err
 }
-
-// requests has empty ones. They were a third of the memory that an encryption allocates.
-var requests = sync.Pool{New: func() any { return new(Request) }}
 
 func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 	if region := cmp.Or(r.Call.Region, s.Regions[0]); slices.Contains(s.Regions, region) {
@@ -104,7 +95,7 @@ func (s *Gate) do(ctx context.Context, r *Request) (*Result, error) {
 		answer, err = r.run(ctx)
 	}
 	answer, err = r.finish(answer, err)
-	r.Generated.Wipe()
+	r.generated.Wipe()
 	if err == nil {
 		r.noteUse()
 	}

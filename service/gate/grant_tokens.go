@@ -59,8 +59,8 @@ func (r *Request) OpenGrantToken(token string) (s kms.Scope, keyID, grantID stri
 }
 
 // OpenTokens refuses grant tokens that are none. One that is too old says nothing, and need not: its grant has long been known everywhere.
-func (r *Request) OpenTokens(tokens []string) error {
-	for _, t := range tokens {
+func (r *Request) OpenTokens() error {
+	for _, t := range r.tokens {
 		if raw, err := hex.DecodeString(t); err == nil && r.View.Outlived(raw) {
 			continue
 		}

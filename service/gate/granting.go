@@ -10,17 +10,17 @@ import (
 	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// GrantsOf finds grants on the key that the decision is about. Grants hold on every node as soon as they are
+// grantsOf finds grants on the key that the decision is about. Grants hold on every node as soon as they are
 // acknowledged, so it does not matter whether a request brings their tokens.
 // https://docs.aws.amazon.com/kms/latest/developerguide/grants.html
-type GrantsOf Request
+type grantsOf Request
 
 // Granted implements policy.Grants. It returns the grant that names the caller most closely.
-func (g *GrantsOf) Granted(q *policy.Request) (id string, via policy.Via, ok bool) {
+func (g *grantsOf) Granted(q *policy.Request) (id string, via policy.Via, ok bool) {
 	r := (*Request)(g)
 	name, isKMS := strings.CutPrefix(q.Action, "kms:")
 	operation := kms.GrantOperation(name)
-	if !isKMS || r.Facts.Key == nil || operation == "RetireGrant" || !slices.Contains(kms.GrantOperations, operation) {
+	if !isKMS || r.facts.Key == nil || operation == "RetireGrant" || !slices.Contains(kms.GrantOperations, operation) {
 		return "", policy.ViaNone, false
 	}
 	for _, as := range r.namesOf(r.Principal) {
@@ -56,9 +56,9 @@ func (r *Request) RootARN(account string) string {
 
 // grantTo returns a grant that allows a grantee the operation with the key that is decided on.
 func (r *Request) grantTo(grantee string, operation kms.GrantOperation) (found *catalog.Grant) {
-	k := r.Facts.Key
+	k := r.facts.Key
 	r.View.EachGrantTo(k.Scope, k.Raw, grantee, func(g *catalog.Grant) bool {
-		if r.Work--; r.Work < 0 {
+		if r.work--; r.work < 0 {
 			return false
 		}
 		if slices.Contains(g.Operations, operation) && r.withinGrant(g, operation) {
@@ -78,7 +78,7 @@ func (r *Request) withinGrant(g *catalog.Grant, operation kms.GrantOperation) bo
 	if g.Constraints == nil || !slices.Contains(Contextual, operation) {
 		return true
 	}
-	return Satisfies(g.Constraints, r.Facts.context())
+	return Satisfies(g.Constraints, r.facts.context())
 }
 
 // Contextual are the operations that have an encryption context.

@@ -39,17 +39,27 @@ type Part struct {
 
 // TakeResource returns the resource that was noted last, if any, and forgets it: it belongs to a Part.
 func (r *Request) TakeResource() (last audit.Resource) {
-	if r.Found > 0 {
-		last = r.resources[r.Found-1]
+	if r.found > 0 {
+		last = r.resources[r.found-1]
 	}
-	r.Found = 0
+	r.found = 0
 	return last
+}
+
+// SetParts replaces the call's audit record by one for each part. The parts also say which keys were used.
+func (r *Request) SetParts(parts []Part) { r.parts, r.usedKeys = parts, 0 }
+
+// DependsOnContext calls decide, and reports whether a policy or a grant asked for the encryption context meanwhile.
+func (r *Request) DependsOnContext(decide func()) bool {
+	r.sawContext = false
+	decide()
+	return r.sawContext
 }
 
 // auditParts writes a record for each part, with what the record of the call has.
 func (r *Request) auditParts(call audit.Record) error {
-	records := make([]audit.Record, len(r.Parts))
-	for i, p := range r.Parts {
+	records := make([]audit.Record, len(r.parts))
+	for i, p := range r.parts {
 		rec := &records[i]
 		*rec = call
 		rec.Parameters = slices.Concat(call.Parameters, p.Parameters)
@@ -60,9 +70,9 @@ func (r *Request) auditParts(call audit.Record) error {
 			rec.ErrorCode, rec.ErrorMessage = string(e.Code), e.Message
 		}
 	}
-	blocked := r.Audit.AppendAll(records)
+	blocked := r.gate.Audit.AppendAll(records)
 	for i := range records {
-		r.Parts[i].eventID = records[i].EventID
+		r.parts[i].eventID = records[i].EventID
 	}
 	r.eventID = records[0].EventID
 	return blocked

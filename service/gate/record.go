@@ -2,21 +2,23 @@ package gate
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/catalog"
 )
 
-// Recorded is what the audit record shows of the request and of what it found.
-type Recorded struct {
+// recorded is what the audit record shows of the request and of what it found.
+type recorded struct {
 	noted      [6]audit.Pair
-	Parameters []audit.Pair      // see Use.check; in noted as long as they fit
+	parameters []audit.Pair      // see Use.check; in noted as long as they fit
 	resources  [2]audit.Resource // those that were found
-	Found      int
-	Parts      []Part   // of an itemized call
+	found      int
+	parts      []Part   // of an itemized call
 	eventID    [16]byte // of the record
 }
 
@@ -28,20 +30,20 @@ func (r *Request) audit(answer any, err error) error {
 		RequestID: r.Call.RequestID,
 		Source:    r.Op.Source,
 		Name:      r.Op.Name,
-		Region:    cmp.Or(r.Scope.Region, r.Regions[0]), // one that is not served is nowhere
+		Region:    cmp.Or(r.Scope.Region, r.gate.Regions[0]), // one that is not served is nowhere
 		SourceIP:  r.Call.Source,
 		UserAgent: r.Call.UserAgent,
-		Resources: r.resources[:r.Found],
+		Resources: r.resources[:r.found],
 		ReadOnly:  !r.Op.Mutates,
 		Recipient: r.Scope.Account,
-		Node:      r.NodeName,
+		Node:      r.gate.NodeName,
 		Epoch:     r.epoch,
 		Index:     r.index,
 		Door:      r.Call.Door,
 		TraceID:   r.traced.String(),
 	}
-	if len(r.Parameters) > 0 {
-		rec.Parameters = r.Parameters
+	if len(r.parameters) > 0 {
+		rec.Parameters = r.parameters
 	}
 	rec.TLS = audit.TLSOf(r.Call.Auth.TLS, r.Call.Auth.Host)
 	if p := r.Principal; p != nil && (p.Type != auth.TypeWebIdentity || p.Federated != "") { // a web identity counts once its token is verified
@@ -53,12 +55,12 @@ func (r *Request) audit(answer any, err error) error {
 	} else {
 		rec.Response = r.elements(answer)
 	}
-	if len(r.Parts) > 0 {
+	if len(r.parts) > 0 {
 		return r.auditParts(rec)
 	}
-	blocked := r.Audit.Append(&rec)
+	blocked := r.gate.Audit.Append(&rec)
 	if blocked != nil && (r.applied || kms.CodeOf(err) == kms.CodeOutcomeUnknown) {
-		r.Audit.Later(rec)
+		r.gate.Audit.Later(rec)
 	}
 	r.eventID = rec.EventID
 	return blocked
@@ -94,55 +96,80 @@ const eventWithheld = "AnswerWithheld"
 // withheld records that the answer of the call did not leave after all, because of err. The record of the call says what
 // was done, and a call has one.
 func (r *Request) withheld(err error) error {
-	return r.Audit.Append(&audit.Record{Time: r.Now(), Source: systemSource, Name: eventWithheld, Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
-		Identity: audit.Identity{Type: "Service", PrincipalID: r.NodeName}, Recipient: r.Scope.Account, Node: r.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
+	return r.gate.Audit.Append(&audit.Record{Time: r.gate.Now(), Source: systemSource, Name: eventWithheld, Region: r.Scope.Region, SourceIP: systemSource, UserAgent: systemSource,
+		Identity: audit.Identity{Type: "Service", PrincipalID: r.gate.NodeName}, Recipient: r.Scope.Account, Node: r.gate.NodeName, Epoch: r.epoch, Index: r.index, TraceID: r.traced.String(),
 		Details: audit.Texts("eventID", kms.UUID(r.eventID), "requestID", r.Call.RequestID, "eventName", r.Op.Name, "errorCode", string(kms.CodeOf(err)))})
 }
 
 // Note adds a parameter to the audit record unless it is empty. The record cuts what is long.
-func (r *Recorded) Note(key, value string) {
+func (r *Request) Note(key, value string) {
 	if value != "" {
-		r.Parameters = append(r.Parameters, audit.Pair{Key: key, Value: value})
+		r.parameters = append(r.parameters, audit.Pair{Key: key, Value: value})
 	}
 }
 
 // NoteDocument is Note of a policy document.
-func (r *Recorded) NoteDocument(key string, document kms.PolicyDocument) {
+func (r *Request) NoteDocument(key string, document kms.PolicyDocument) {
 	if document != "" {
-		r.Parameters = append(r.Parameters, audit.Document(key, string(document)))
+		r.parameters = append(r.parameters, audit.Document(key, string(document)))
 	}
 }
 
 // NoteMap adds an object, which has been checked, to the audit record unless it is empty.
-func (r *Recorded) NoteMap(key string, object map[string]string) {
+func (r *Request) NoteMap(key string, object map[string]string) {
 	if len(object) > 0 {
-		r.Parameters = append(r.Parameters, audit.Pair{Key: key, Object: object})
+		r.parameters = append(r.parameters, audit.Pair{Key: key, Object: object})
 	}
 }
 
 // NoteList adds an array of words to the audit record unless it is empty.
 func NoteList[T ~string](r *Request, key string, words []T) {
-	r.Parameters = audit.AppendList(r.Parameters, key, words)
+	r.parameters = audit.AppendList(r.parameters, key, words)
 }
 
 // NoteEntries adds an array of objects to the audit record unless it is empty.
-func (r *Recorded) NoteEntries(key string, entries []audit.Pair) {
+func (r *Request) NoteEntries(key string, entries []audit.Pair) {
 	if len(entries) > 0 {
-		r.Parameters = append(r.Parameters, audit.Entries(key, entries))
+		r.parameters = append(r.parameters, audit.Entries(key, entries))
 	}
 }
 
 // NoteInt adds a number to the audit record.
-func (r *Recorded) NoteInt(key string, n int) {
-	r.Parameters = append(r.Parameters, audit.Int(key, int64(n)))
+func (r *Request) NoteInt(key string, n int) {
+	r.parameters = append(r.parameters, audit.Int(key, int64(n)))
 }
 
 // NoteTrue adds a choice to the audit record that the caller made.
-func (r *Recorded) NoteTrue(key string, chosen bool) {
+func (r *Request) NoteTrue(key string, chosen bool) {
 	if chosen {
-		r.Parameters = append(r.Parameters, audit.Bool(key, true))
+		r.parameters = append(r.parameters, audit.Bool(key, true))
 	}
 }
+
+// NotePair adds a parameter to the audit record, even if it is empty or false.
+func (r *Request) NotePair(p audit.Pair) { r.parameters = append(r.parameters, p) }
+
+// ReplaceNote is Note for a parameter that an earlier decision of the request may have noted already.
+func (r *Request) ReplaceNote(key, value string) {
+	if i := slices.IndexFunc(r.parameters, func(p audit.Pair) bool { return p.Key == key }); i >= 0 {
+		r.parameters = slices.Delete(r.parameters, i, i+1)
+	}
+	r.Note(key, value)
+}
+
+// NoteKeyUsed adds k to the keys that count as used if the call succeeds. A call uses two keys at most.
+func (r *Request) NoteKeyUsed(k *catalog.Key) {
+	if r.usedKeys < len(r.used) {
+		r.used[r.usedKeys] = k
+		r.usedKeys++
+	}
+}
+
+// NoteOnlyKeyUsed is NoteKeyUsed, but it replaces the keys that were noted before.
+func (r *Request) NoteOnlyKeyUsed(k *catalog.Key) { r.used[0], r.usedKeys = k, 1 }
+
+// NotePendingDeletion notes for the observer that k was refused because it is to be deleted.
+func (r *Request) NotePendingDeletion(k *catalog.Key) { r.pendingDeletion = k }
 
 // noteDryRun says in the audit record that nothing was to be done.
 func (r *Request) noteDryRun(dryRun bool) {
@@ -155,12 +182,12 @@ func (r *Request) noteUse() {
 	at := r.started.UnixMilli() // this node's clock: log time costs more
 	if id := r.Principal.AccessKeyID; id != "" && r.Principal.Session == nil {
 		service, _, _ := strings.Cut(r.Op.Action, ":")
-		r.Hold.View().NoteAccessKey(id, at, service, r.Scope.Region)
+		r.hold.View().NoteAccessKey(id, at, service, r.Scope.Region)
 	}
-	for _, k := range r.Used[:r.UsedKeys] {
+	for _, k := range r.used[:r.usedKeys] {
 		k.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, r.eventID)
 	}
-	for _, p := range r.Parts {
+	for _, p := range r.parts {
 		if p.Served > 0 {
 			p.Key.NoteUse(r.Op.Name, at, r.Principal.ARN, r.Call.RequestID, p.eventID)
 		}
@@ -171,19 +198,19 @@ func (r *Request) noteUse() {
 func (r *Request) observe(err error) {
 	code := kms.CodeOf(err)
 	if code == "" {
-		for _, p := range r.Parts {
+		for _, p := range r.parts {
 			for range p.Served {
-				r.Observer.Used(r.Op, p.Key.Spec, p.Key.ID)
+				r.gate.Observer.Used(r.Op, p.Key.Spec, p.Key.ID)
 			}
 		}
-		for _, k := range r.Used[:r.UsedKeys] {
-			r.Observer.Used(r.Op, k.Spec, k.ID)
+		for _, k := range r.used[:r.usedKeys] {
+			r.gate.Observer.Used(r.Op, k.Spec, k.ID)
 		}
 	}
-	if r.PendingDeletion != nil && (code == kms.CodeInvalidState || len(r.Parts) > 0) {
-		r.Observer.PendingDeletion(r.PendingDeletion.ARN)
+	if r.pendingDeletion != nil && (code == kms.CodeInvalidState || len(r.parts) > 0) {
+		r.gate.Observer.PendingDeletion(r.pendingDeletion.ARN)
 	}
-	r.Observer.Request(r.Op, r.Call.Door, code, r.Now().Sub(r.started))
+	r.gate.Observer.Request(r.Op, r.Call.Door, code, r.gate.Now().Sub(r.started))
 }
 
 // elements are the responseElements of the audit record of the call: what CloudTrail keeps of an answer that changed
@@ -200,7 +227,7 @@ func (r *Request) elements(answer any) []audit.Pair {
 
 // KeyFound is the ARN of the key that the call was about: CloudTrail tells it also where the answer does not.
 func (r *Request) KeyFound() string {
-	for _, resource := range r.resources[:r.Found] {
+	for _, resource := range r.resources[:r.found] {
 		if resource.Type == TypeKey {
 			return resource.ARN
 		}

@@ -48,7 +48,7 @@ func (r *Request) logRefusal(err error) {
 	if !ok || f.Reason == "" || kms.CodeOf(err) == kms.CodeThrottled {
 		return
 	}
-	ok, untold := r.told.take(r.Call.Source)
+	ok, untold := r.gate.told.take(r.Call.Source)
 	if !ok {
 		return
 	}

@@ -90,7 +90,7 @@ func (r *Request) Standing(account string) error {
 	if err == nil && a.Disabled {
 		err = catalog.ErrNotFound
 	}
-	if err == nil && r.Guarding {
+	if err == nil && r.guarding {
 		r.granted = append(r.granted, a.Guard())
 	}
 	return err
@@ -125,9 +125,9 @@ func (r *Request) LookUp(s kms.Scope, ref kms.KeyRef) (*catalog.Key, string, err
 // with the default policy. Otherwise the error is the one for a key that the caller may not use. A missing alias could lead to any
 // key, so the decision is then about key/*.
 func (r *Request) MayHave(action string, ref kms.KeyRef) error {
-	guarding := r.Guarding
-	r.Guarding = false
-	defer func() { r.Guarding = guarding }()
+	guarding := r.guarding
+	r.guarding = false
+	defer func() { r.guarding = guarding }()
 	resource := "key/*"
 	if ref.Alias == "" {
 		resource = "key/" + ref.ID
@@ -158,7 +158,7 @@ func resourceOf(ref kms.KeyRef) string {
 
 // UseKey finds a key and checks that the caller may do action with it.
 func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]string) (*catalog.Key, error) {
-	if err := r.OpenTokens(r.Tokens); err != nil { // before the key is looked up, so the refusal does not depend on it
+	if err := r.OpenTokens(); err != nil { // before the key is looked up, so the refusal does not depend on it
 		return nil, err
 	}
 	k, err := r.FindKey(ref, action)
@@ -172,7 +172,7 @@ func (r *Request) UseKey(ref kms.KeyRef, action string, context map[string]strin
 func (r *Request) AllowKey(k *catalog.Key, action, alias string, context map[string]string) error {
 	r.query = auth.Query{
 		Action: action, Resource: k.ARN, ResourceAccount: k.Scope.Account,
-		Key: true, Policy: k.Policy.Document.Policy(), PolicyRef: k.Policy.Ref(), Grants: (*GrantsOf)(r),
+		Key: true, Policy: k.Policy.Document.Policy(), PolicyRef: k.Policy.Ref(), Grants: (*grantsOf)(r),
 	}
 	return r.Allow(&r.query, Facts{Key: k, Alias: alias, EncryptionContext: context})
 }
@@ -202,9 +202,6 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 	}
 	q.Principal, q.Operation, q.Door = r.Principal, r.Op, r.Call.Door
 	f.Request, f.Action = r, q.Action
-	if f.Handler == nil {
-		f.Handler = r.handler
-	}
 	if f.Message == nil {
 		f.Message = r.Call.Request
 	}
@@ -215,17 +212,17 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 		f.Region = r.Scope.Region
 	}
 	f.kept = r.room[:0]
-	r.Facts, q.Context, q.Work = f, &r.Facts, &r.Work
+	r.facts, q.Context, q.Work = f, &r.facts, &r.work
 	d, err := r.evaluate(q)
 	if err != nil {
 		return err
 	}
-	r.Effect = d.Effect
-	if r.Facts.Err != nil { // a condition key could not be read
-		return r.Facts.Err
+	r.effect = d.Effect
+	if r.facts.Err != nil { // a condition key could not be read
+		return r.facts.Err
 	}
 	if !d.Allow() {
-		if r.Work < 0 {
+		if r.work < 0 {
 			return ErrWork()
 		}
 		resource := q.Resource
@@ -234,13 +231,42 @@ func (r *Request) Allow(q *auth.Query, f Facts) error {
 		}
 		return r.Denied(q.Action, resource)
 	}
-	if r.Guarding {
+	if r.guarding {
 		r.reads = append(r.reads, d)
 		if d.Grant != "" {
 			r.guardGrant(f.Key, d.Grant)
 		}
 	}
 	return nil
+}
+
+// ExplicitlyDenied reports whether a Deny statement decided the latest call of Allow.
+func (r *Request) ExplicitlyDenied() bool { return r.effect == policy.ExplicitDeny }
+
+// WouldAllow is Allow for a hypothetical request of p. A change does not guard the records that the decision read.
+func (r *Request) WouldAllow(p *auth.Principal, q *auth.Query, f Facts) error {
+	defer r.suppose(p)()
+	return r.Allow(q, f)
+}
+
+// Simulate returns the decision on a hypothetical request of q.Principal. Unlike Allow, it takes no defaults from the
+// call. A change does not guard the records that the decision read.
+func (r *Request) Simulate(q *auth.Query, f Facts) (auth.Decision, error) {
+	defer r.suppose(q.Principal)()
+	f.Request, f.Simulated = r, true
+	if f.Key != nil {
+		q.Grants = (*grantsOf)(r)
+	}
+	r.facts, q.Context, q.Work = f, &r.facts, &r.work
+	d := auth.Decide(q)
+	return d, r.facts.Err
+}
+
+// suppose puts p in the place of the caller and turns guarding off, until restore is called.
+func (r *Request) suppose(p *auth.Principal) (restore func()) {
+	caller, guarding := r.Principal, r.guarding
+	r.Principal, r.guarding = p, false
+	return func() { r.Principal, r.guarding = caller, guarding }
 }
 
 // Denied is the refusal of an action that the caller may not do.
@@ -250,11 +276,14 @@ func (r *Request) Denied(action, resource string) error {
 
 // Resource notes what the call acts on, for the audit record.
 func (r *Request) Resource(arn, kind string) {
-	if r.Found < len(r.resources) {
-		r.resources[r.Found] = audit.Resource{ARN: arn, AccountID: r.ownerOf(arn), Type: kind}
-		r.Found++
+	if r.found < len(r.resources) {
+		r.resources[r.found] = audit.Resource{ARN: arn, AccountID: r.ownerOf(arn), Type: kind}
+		r.found++
 	}
 }
+
+// HasResource reports whether the current decision has noted a resource.
+func (r *Request) HasResource() bool { return r.found > 0 }
 
 // ownerOf returns the account of an ARN, or the caller's account if arn is not an ARN.
 func (r *Request) ownerOf(arn string) string {
@@ -280,4 +309,12 @@ func ParsePolicy(kind policy.Kind, document kms.PolicyDocument) (*policy.Documen
 		return nil, err
 	}
 	return nil, kms.Errorf(kms.CodeMalformedPolicy, "The policy is malformed at line %d, column %d: %s", at.Line, at.Column, at.Message)
+}
+
+// NotFound replaces catalog.ErrNotFound by a message for the caller. It returns other errors unchanged.
+func NotFound(err error, format string, args ...any) error {
+	if errors.Is(err, catalog.ErrNotFound) {
+		return kms.Errorf(kms.CodeNotFound, format, args...)
+	}
+	return err
 }

@@ -40,11 +40,11 @@ type redeemed struct {
 // caller still has to prove them. Collected shares are wiped once the change is made.
 func (r *Request) KeyShares(given []kms.SensitiveString, t ceremony.Terms) ([]kms.SensitiveString, error) {
 	ticket := Ticket(given)
-	if ticket == "" || r.Collector == nil {
+	if ticket == "" || r.gate.Collector == nil {
 		return given, nil
 	}
 	if r.redeemed == nil || !r.redeemed.terms.Equal(t) { // The terms may differ when the change is decided again.
-		shares, label, err := r.Collector.Redeem(r.Ctx, ticket, t)
+		shares, label, err := r.gate.Collector.Redeem(r.Ctx, ticket, t)
 		if err != nil {
 			return nil, err
 		}
@@ -57,7 +57,7 @@ func (r *Request) KeyShares(given []kms.SensitiveString, t ceremony.Terms) ([]km
 // spendShares ends the collection of a change that was made.
 func (r *Request) spendShares() {
 	if r.redeemed != nil && r.applied {
-		r.Collector.Spend(r.Ctx, r.redeemed.ticket)
+		r.gate.Collector.Spend(r.Ctx, r.redeemed.ticket)
 	}
 }
 

@@ -16,13 +16,13 @@ const quickWork = policy.MaxWork / 20
 
 // evaluate asks the policies. If that turns out to be costly, it begins again when the account has its turn.
 func (r *Request) evaluate(q *auth.Query) (auth.Decision, error) {
-	if all := r.Work; r.turn == nil && all > quickWork {
-		r.Work = quickWork
-		if d := auth.Decide(q); r.Work >= 0 {
-			r.Work += all - quickWork
+	if all := r.work; r.turn == nil && all > quickWork {
+		r.work = quickWork
+		if d := auth.Decide(q); r.work >= 0 {
+			r.work += all - quickWork
 			return d, nil
 		}
-		r.Work = all
+		r.work = all
 		if err := r.TakeTurn(); err != nil {
 			return auth.Decision{}, err
 		}
@@ -47,8 +47,8 @@ func (r *Request) NextItem() (bool, error) {
 	if err := r.TakeTurn(); err != nil {
 		return false, err
 	}
-	r.looped += policy.MaxWork - r.Work
-	r.Work = policy.MaxWork
+	r.looped += policy.MaxWork - r.work
+	r.work = policy.MaxWork
 	return r.looped < loopWork, nil
 }
 
@@ -59,13 +59,13 @@ func (r *Request) TakeTurn() error {
 		return nil
 	}
 	var ok bool
-	if r.turn, ok = r.cores.Wait(r.Ctx, r.Principal.Account); !ok {
+	if r.turn, ok = r.gate.cores.Wait(r.Ctx, r.Principal.Account); !ok {
 		return r.errEnded()
 	}
-	if r.overtaken = r.Op.Crypto && r.leased && r.Hold.View() != r.View; r.overtaken { // the line can be seconds long: Attempt begins again
+	if r.overtaken = r.Op.Crypto && r.leased && r.hold.View() != r.View; r.overtaken { // the line can be seconds long: attempt begins again
 		return kms.Errorf(kms.CodeUnavailable, "The state changed while the request waited; try again.")
 	}
-	return r.Hold.Err() // sealed while it waited
+	return r.hold.Err() // sealed while it waited
 }
 
 func (r *Request) endTurn() {

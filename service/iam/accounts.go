@@ -104,7 +104,7 @@ func createAccount(r *gate.Request, q *kms.CreateAccountRequest) (*gate.Change, 
 
 // accountAnswer is the one answer that tells a secret access key.
 func accountAnswer(r *gate.Request, a *kms.Account, c *kms.Credential) *kms.CreateAccountAnswer {
-	if r.Found == 0 {
+	if !r.HasResource() {
 		accountResource(r, a.ID)
 	}
 	return &kms.CreateAccountAnswer{Account: accountEntry(a), AccessKeyID: c.AccessKeyID, SecretAccessKey: kms.SensitiveString(c.Secret)}

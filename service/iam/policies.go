@@ -209,7 +209,7 @@ func deletePolicy(r *gate.Request, q *kms.PolicyRequest) (*gate.Change, error) {
 }
 
 func checkNewVersion(r *gate.Request, q *kms.CreatePolicyVersionRequest) error {
-	r.Parameters = append(r.Parameters, audit.Bool("setAsDefault", q.SetAsDefault))
+	r.NotePair(audit.Bool("setAsDefault", q.SetAsDefault))
 	return takeDocument(r, "policyDocument", policy.IdentityPolicy, q.PolicyDocument, maxManagedPolicy)
 }
 

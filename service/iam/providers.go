@@ -174,7 +174,7 @@ func oidcProvider(p *kms.Provider) *oidc.Provider {
 }
 
 func checkOIDC(r *gate.Request, p *kms.Provider) error {
-	if err := oidcProvider(p).Check(r.LoopbackIssuers); err != nil {
+	if err := oidcProvider(p).Check(r.LoopbackIssuers()); err != nil {
 		return kms.Errorf(kms.CodeValidation, "%s", err.Error())
 	}
 	return nil

@@ -323,9 +323,11 @@ func (l *logins) assumeRole(r *gate.Request, q *kms.AssumeRoleWithWebIdentityReq
 	if err != nil {
 		return nil, err
 	}
-	r.Principal = &auth.Principal{Account: account, ARN: p.ARN(r.Partition), UserID: p.Name + ":" + kms.Printable(webAudience(claims)) + ":" + kms.Printable(claims.Subject), Name: kms.Printable(claims.Subject),
-		Type: auth.TypeWebIdentity, Federated: p.ARN(r.Partition)}
-	r.Scope.Account = account // whose record it is
+	subject := kms.Printable(claims.Subject)
+	r.SetWebIdentity(&auth.Principal{
+		Type: auth.TypeWebIdentity, Account: account, ARN: p.ARN(r.Partition), Federated: p.ARN(r.Partition),
+		UserID: p.Name + ":" + kms.Printable(webAudience(claims)) + ":" + subject, Name: subject,
+	})
 	i, err := roleByARN(r, w.role)
 	if err != nil {
 		return nil, err
@@ -409,10 +411,10 @@ func (l *logins) verify(r *gate.Request, account, token string) (*catalog.Provid
 		return nil, nil, because(nobody, "%v", err)
 	}
 	p, err := r.View.Provider(account, kms.ProviderOIDC, issuerName(issuer))
-	if err != nil || p.URL != issuer || r.OIDC == nil {
+	if err != nil || p.URL != issuer || r.OIDC() == nil {
 		return nil, nil, because(nobody, "The account %s has no OpenID Connect provider for the token's issuer %+.150q.", account, issuer)
 	}
-	claims, err := r.OIDC.Verify(r.Ctx, oidcProvider(&p.Provider), token)
+	claims, err := r.OIDC().Verify(r.Ctx, oidcProvider(&p.Provider), token)
 	if e, ok := errors.AsType[*oidc.Error](err); ok && e.Failure == oidc.Unreachable { // nothing is wrong with the token
 		return nil, nil, because(kms.Errorf(kms.CodeIssuerUnreachable, "The issuer of the token cannot be reached, or does not answer with its keys; try again."), "%v", err)
 	}

@@ -2,7 +2,6 @@ package iam
 
 import (
 	"github.com/lockstep-kms/lockstep/auth"
-	"github.com/lockstep-kms/lockstep/auth/policy"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/catalog"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -22,7 +21,7 @@ func isCertificates(r *gate.Request, roleARN string) bool {
 func deniesLasting(r *gate.Request, i *catalog.Identity, q kms.AssumeRoleRequest) bool {
 	q.RoleSessionName = r.Principal.Session.Name
 	err := r.Allow(assumption(r, i, "sts:AssumeRole"), gate.Facts{Tags: i.Tags, Message: &q, Known: gate.Known{"aws:sourcearn": {r.Principal.Session.Issuer}}})
-	return r.Effect == policy.ExplicitDeny || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
+	return r.ExplicitlyDenied() || err != nil && kms.CodeOf(err) != kms.CodeAccessDenied
 }
 
 // lastingSession makes a session that lasts of the one that the client certificate is. The role's trust policy has let the

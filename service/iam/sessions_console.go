@@ -21,7 +21,7 @@ func (l *logins) atConsoleProvider(r *gate.Request, role string, ask func(p *oid
 	tagged := slices.DeleteFunc(slices.Clone(r.View.Providers(account, kms.ProviderOIDC)), func(p *catalog.Provider) bool {
 		return !slices.Contains(p.Audiences, p.Tags[kms.ConsoleTag])
 	})
-	if len(tagged) != 1 || r.OIDC == nil {
+	if len(tagged) != 1 || r.OIDC() == nil {
 		return kms.Errorf(kms.CodeInvalidIdentityToken, "This account has no identity provider for the console. Its administrator gives exactly one provider the tag %s, with one of its client ids as the value.", kms.ConsoleTag)
 	}
 	if !l.browsers.Enter(r.Call.Source) { // not by account, which one stranger could keep busy
@@ -38,7 +38,7 @@ func (l *logins) beginSignIn(r *gate.Request, q *kms.BeginSignInRequest) (any, e
 	a := &kms.BeginSignInAnswer{}
 	err := l.atConsoleProvider(r, q.RoleARN, func(p *oidc.Provider, clientID string) (err error) {
 		a.ClientID = clientID
-		a.Endpoint, a.Scope, err = r.OIDC.Authorization(r.Ctx, p)
+		a.Endpoint, a.Scope, err = r.OIDC().Authorization(r.Ctx, p)
 		return err
 	})
 	if err != nil {
@@ -54,7 +54,7 @@ func (l *logins) finishSignIn(r *gate.Request, q *kms.FinishSignInRequest) (any,
 	got, err := gate.Once(r, func() (got redeemed, err error) {
 		err = l.atConsoleProvider(r, q.RoleARN, func(p *oidc.Provider, clientID string) (err error) {
 			got.issuer, got.clientID = p.Issuer, clientID
-			got.token, err = r.OIDC.Redeem(r.Ctx, p, oidc.Code{Code: string(q.Code), Verifier: string(q.Verifier), ClientID: clientID, RedirectURI: q.RedirectURI})
+			got.token, err = r.OIDC().Redeem(r.Ctx, p, oidc.Code{Code: string(q.Code), Verifier: string(q.Verifier), ClientID: clientID, RedirectURI: q.RedirectURI})
 			return err
 		})
 		return got, err

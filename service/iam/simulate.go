@@ -107,15 +107,13 @@ func simulated(r *gate.Request, resource string) (*catalog.Key, string, error) {
 
 // verdict decides what a principal would be answered.
 func verdict(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.Key, resource string, given map[string][]string) (kms.Verdict, error) {
-	caller, guarding := r.Principal, r.Guarding
-	r.Principal, r.Guarding = p, false
-	defer func() { r.Principal, r.Guarding = caller, guarding }()
 	op := operationOf(action)
-	f := gate.Facts{Request: r, Handler: r.Handlers[op], Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k, Simulated: true, Given: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
+	f := gate.Facts{Op: op, Action: op.Action, Owner: p.Account, Region: r.Scope.Region, Key: k,
+		Given: auth.FoldKeys(given), EncryptionContext: simulatedContext(given)}
 	q := auth.Query{Principal: p, Operation: op, Action: op.Action, Resource: resource, ResourceAccount: p.Account}
 	if k != nil {
 		f.Owner, q.ResourceAccount = k.Scope.Account, k.Scope.Account
-		q.Key, q.Policy, q.PolicyRef, q.Grants = true, k.Policy.Document.Policy(), k.Policy.Ref(), (*gate.GrantsOf)(r)
+		q.Key, q.Policy, q.PolicyRef = true, k.Policy.Document.Policy(), k.Policy.Ref()
 	} else if parts := strings.SplitN(resource, ":", 6); len(parts) == 6 && parts[4] != "" {
 		q.ResourceAccount = parts[4]
 	}
@@ -124,10 +122,9 @@ func verdict(r *gate.Request, p *auth.Principal, arn, action string, k *catalog.
 			q.Policy = &policy.Document{} // it cannot be read
 		}
 	}
-	r.Facts, q.Context, q.Work = f, &r.Facts, &r.Work
-	d := auth.Decide(&q)
-	if r.Facts.Err != nil { // a condition key could not be read
-		return kms.Verdict{}, r.Facts.Err
+	d, err := r.Simulate(&q, f)
+	if err != nil { // a condition key could not be read
+		return kms.Verdict{}, err
 	}
 	v := kms.Verdict{Decision: "implicitDeny", Reason: d.Reason, PolicyID: d.PolicyID(), GrantID: d.Grant, PrincipalARN: arn, Action: action, Resource: resource}
 	switch d.Effect {

@@ -89,7 +89,7 @@ func nameNewKey(r *gate.Request, c *gate.Change, k *kms.Key, document, name stri
 	}
 	key := &catalog.Key{Key: *k, ARN: kms.ARN(r.Partition, k.Scope, "key/"+k.ID), Raw: raw}
 	q := auth.Query{Action: kms.OpCreateAlias.Action, Resource: kms.ARN(r.Partition, r.Scope, name), ResourceAccount: k.Scope.Account}
-	f := gate.Facts{Handler: r.Handlers[kms.OpCreateAlias], Message: &kms.CreateAliasRequest{AliasName: name, TargetKeyID: k.ID}, Alias: name}
+	f := gate.Facts{Op: kms.OpCreateAlias, Message: &kms.CreateAliasRequest{AliasName: name, TargetKeyID: k.ID}, Alias: name}
 	if err := r.Allow(&q, f); err != nil {
 		return err
 	}

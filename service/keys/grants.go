@@ -96,7 +96,7 @@ func noteConstraints(r *gate.Request, c *kms.GrantConstraints) {
 	if len(c.EncryptionContextSubset) > 0 {
 		all = append(all, audit.Pair{Key: "encryptionContextSubset", Object: c.EncryptionContextSubset})
 	}
-	r.Parameters = append(r.Parameters, audit.Members("constraints", all...))
+	r.NotePair(audit.Members("constraints", all...))
 }
 
 func checkConstraints(c *kms.GrantConstraints) error {

@@ -310,7 +310,7 @@ func newMaterialID() string {
 func writeNewKey(r *gate.Request, c *gate.Change, k *kms.Key) error {
 	ids := r.View.IDs()
 	keys := ids.KeysOf(k.Scope.Account)
-	if err := c.RequireBelow(r, keys, r.MaxKeys, "The account", "keys"); err != nil {
+	if err := c.RequireBelow(r, keys, r.MaxKeys(), "The account", "keys"); err != nil {
 		return err
 	}
 	if err := writeKey(r, c, k); err != nil {
@@ -354,7 +354,7 @@ func writeMaterial(r *gate.Request, c *gate.Change, k *kms.Key, m kms.Material, 
 
 // keyResource notes a key that was made, for the audit record; of one that was there it is noted already.
 func keyResource(r *gate.Request, k *kms.Key) {
-	if r.Found == 0 {
+	if !r.HasResource() {
 		r.Resource(kms.ARN(r.Partition, k.Scope, "key/"+k.ID), gate.TypeKey)
 	}
 }

@@ -159,7 +159,7 @@ func (s *lockSearch) compile(text string) *policy.Document {
 func (s *lockSearch) anybodyMay(op *kms.Operation, k *catalog.Key, d *policy.Document, given map[string][]string) bool {
 	may := func(p *auth.Principal) bool {
 		work := policy.Work(policy.MaxWork)
-		facts := &gate.Facts{Request: s.r, Handler: s.r.Handlers[op], Message: op.NewRequest(), Action: op.Action, Key: k,
+		facts := &gate.Facts{Request: s.r, Op: op, Message: op.NewRequest(), Action: op.Action, Key: k,
 			Owner: k.Scope.Account, Region: k.Scope.Region, Given: given}
 		decision := auth.Decide(&auth.Query{Principal: p, Operation: op, Resource: k.ARN,
 			ResourceAccount: k.Scope.Account, Key: true, Policy: d, Context: facts, Work: &work})

@@ -80,28 +80,19 @@ const maxManaged = 64
 
 // makeManaged makes the key of a managed alias, or finds that another request made it meanwhile.
 func makeManaged(r *gate.Request, ctx context.Context, action, alias string) error {
-	if err := r.Audit.Healthy(); err != nil {
+	if err := r.CheckAudit(); err != nil {
 		return err
 	}
-	guarding := r.Guarding
-	r.Guarding = true
-	defer func() { r.Guarding = guarding }()
 	var arn string
-	done, err := r.Commit(ctx, func() (*gate.Change, error) {
-		made, err := r.Attempt(func(r *gate.Request) (any, error) {
-			if _, err := r.View.Alias(r.Scope, alias); err == nil {
-				return (*gate.Change)(nil), nil
-			}
-			return managedKey(r, action, alias)
-		})
-		if err != nil {
-			return nil, err
+	done, err := r.CommitAsCaller(ctx, func() (*gate.Change, error) {
+		if _, err := r.View.Alias(r.Scope, alias); err == nil {
+			return nil, nil
 		}
-		c := made.(*gate.Change)
-		if c != nil {
+		c, err := managedKey(r, action, alias)
+		if err == nil {
 			arn = c.Answer.(*kms.KeyAnswer).Key.ARN
 		}
-		return c, nil
+		return c, err
 	})
 	if done || kms.CodeOf(err) == kms.CodeOutcomeUnknown { // what may have been made is recorded too
 		if blocked := r.AuditEvent(kms.OpCreateKey.Name, r.Scope, arn, err); err == nil {

@@ -91,18 +91,20 @@ func newPolicy(r *gate.Request, k *kms.Key, document kms.PolicyDocument, bypass 
 // mayPutPolicy reports whether the caller, or the root of the account, could put a policy on the key if it had this one: by a
 // request of its own, which has nothing of what this one asks for.
 func mayPutPolicy(r *gate.Request, k *kms.Key, d *policy.Document) bool {
-	guarding, caller := r.Guarding, r.Principal
-	r.Guarding = false
-	defer func() { r.Guarding, r.Principal = guarding, caller }()
 	root := &auth.Principal{Account: k.Scope.Account, ARN: r.RootARN(k.Scope.Account), UserID: k.Scope.Account, Type: kms.TypeRoot}
 	raw, err := kms.KeyIDBytes(k.ID)
 	if err != nil {
 		return false
 	}
 	arn := kms.ARN(r.Partition, k.Scope, "key/"+k.ID)
-	for _, r.Principal = range []*auth.Principal{caller, root} {
-		err := r.Allow(&auth.Query{Action: "kms:PutKeyPolicy", Resource: arn, ResourceAccount: k.Scope.Account, Key: true, Policy: d},
-			gate.Facts{Handler: r.Handlers[kms.OpPutKeyPolicy], Message: &kms.PutKeyPolicyRequest{KeyID: arn}, Key: &catalog.Key{Key: *k, ARN: arn, Raw: raw}, Region: k.Scope.Region})
+	for _, p := range []*auth.Principal{r.Principal, root} {
+		q := auth.Query{
+			Action: "kms:PutKeyPolicy", Resource: arn, ResourceAccount: k.Scope.Account, Key: true, Policy: d,
+		}
+		err := r.WouldAllow(p, &q, gate.Facts{
+			Op: kms.OpPutKeyPolicy, Message: &kms.PutKeyPolicyRequest{KeyID: arn},
+			Key: &catalog.Key{Key: *k, ARN: arn, Raw: raw}, Region: k.Scope.Region,
+		})
 		if err == nil {
 			return true
 		}

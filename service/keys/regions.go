@@ -95,7 +95,7 @@ func takeRegion(r *gate.Request, member, region string) error {
 	switch {
 	case region == "":
 		return validate.Refusal(member, "not be null")
-	case !slices.Contains(r.Regions, region):
+	case !slices.Contains(r.Regions(), region):
 		return kms.Errorf(kms.CodeValidation, "The region %s is not served.", kms.Printable(region))
 	}
 	r.Note(member, region)

@@ -67,11 +67,10 @@ func runKey(ctx context.Context, s *gate.Gate, scope kms.Scope, raw [16]byte) er
 		if err := s.Audit.Healthy(); err != nil {
 			return err
 		}
-		r, err := s.Background(ctx)
+		r, err := s.BackgroundIn(ctx, scope)
 		if err != nil {
 			return err
 		}
-		r.Scope = scope
 		done, err := runStep(r, ctx, raw)
 		r.Release()
 		if err != nil || !done {
@@ -90,11 +89,11 @@ func runStep(r *gate.Request, ctx context.Context, raw [16]byte) (done bool, err
 		c := &gate.Change{Event: next.Change, Guards: []fsm.Guard{next.key.Guard()}}
 		return c, next.plan(r, c, next.key)
 	})
-	r.Generated.Wipe()
+	r.WipeGenerated()
 	if next.event != "" {
-		r.Observer.Scheduled(next.event, kms.CodeOf(err))
+		r.ObserveScheduled(next.event, err)
 	} else if err != nil && next.plan != nil { // a part of a deletion, which cannot go on
-		r.Observer.Scheduled(kms.EventDeleteKey, kms.CodeOf(err))
+		r.ObserveScheduled(kms.EventDeleteKey, err)
 	}
 	unknown := kms.CodeOf(err) == kms.CodeOutcomeUnknown
 	if next.event == "" || !done && !unknown {

@@ -63,7 +63,7 @@ func (m *merger) planKey(r *gate.Request, name keyName, regions []string) (*plan
 	}
 	everywhere := regions
 	if kms.IsMultiRegionID(name.id) {
-		everywhere = slices.Concat(regions, r.Regions)
+		everywhere = slices.Concat(regions, r.Regions())
 	}
 	ours, err := keysOf(r.View, name, everywhere)
 	if err != nil {

@@ -183,15 +183,14 @@ func (m *merger) preview(ctx context.Context, s step) (*plan, error) {
 
 // commit carries out a step, and notes it in the report and on the audit trail.
 func (m *merger) commit(ctx context.Context, s step, done *report) error {
-	if err := m.caller.Audit.Healthy(); err != nil {
+	if err := m.caller.CheckAudit(); err != nil {
 		return err
 	}
-	r, err := m.caller.Background(ctx)
+	r, err := m.caller.BackgroundForCaller(ctx)
 	if err != nil {
 		return err
 	}
 	defer r.Release()
-	r.Principal, r.Call = m.caller.Principal, m.caller.Call
 	p := &plan{partial: true}
 	for p.partial && err == nil {
 		_, err = r.Commit(ctx, func() (*gate.Change, error) {

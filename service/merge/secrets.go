@@ -105,7 +105,7 @@ func (s *secretMerge) addVersions() error {
 				*s.p = plan{}
 				s.p.leave("secret", s.arn, "has a version %d that %s; name it (--secret) to get the others", v.Version,
 					why)
-				return s.r.Hold.Sealing()
+				return s.r.CheckSealing()
 			}
 		}
 		switch {
@@ -118,7 +118,7 @@ func (s *secretMerge) addVersions() error {
 		}
 	}
 	if !diverged || s.ours.Current().Version == current.Version {
-		return s.r.Hold.Sealing()
+		return s.r.CheckSealing()
 	}
 	return s.keepCurrent(current)
 }
@@ -187,7 +187,7 @@ func (s *secretMerge) keepCurrent(current kms.SecretVersion) error {
 	if why := s.write(s.r.View, current, number); why != "" {
 		*s.p = plan{}
 		s.p.leave("secret", s.arn, "has a current version that %s", why)
-		return s.r.Hold.Sealing()
+		return s.r.CheckSealing()
 	}
 	s.p.add("secret", s.arn, "keeps its current value, as version %d", number)
 	return nil

@@ -61,13 +61,13 @@ func AutoUnsealTerms(r *gate.Request) (ceremony.Terms, error) {
 	if err := r.View.Allow(level.AutoUnseal); err != nil {
 		return ceremony.Terms{}, err
 	}
-	if r.Provider == nil {
+	if r.Provider() == nil {
 		return ceremony.Terms{}, kms.Errorf(kms.CodeValidation, "The configuration of this node names no provider "+
 			"that could unseal it: set auto_unseal, or ask a node that has it.")
 	}
-	at := r.ProviderAt
+	at := r.ProviderAt()
 	if strings.HasPrefix(at, provider.SchemeTPM) || strings.HasPrefix(at, provider.SchemePeer) {
-		at += " of " + r.NodeName // The same setting stands for another TPM on every node.
+		at += " of " + r.NodeName() // The same setting stands for another TPM on every node.
 	}
 	return ceremony.AutoUnsealTerms(at), nil
 }
@@ -94,7 +94,7 @@ func addAutoUnseal(r *gate.Request, q *ceremony.AddAutoUnsealRequest) (*gate.Cha
 		return nil, err
 	}
 	made, err := gate.Once(r, func() (*seal.Wrapper, error) {
-		w, err := provider.Wrap(r.Ctx, r.Provider, barrier, present)
+		w, err := provider.Wrap(r.Ctx, r.Provider(), barrier, present)
 		if err != nil {
 			return nil, kms.Errorf(kms.CodeUnavailable, "The provider of this node did not keep a key: %s. Nothing was changed.", kms.PrintableTo(err.Error(), 1024)).WithCause(err)
 		}

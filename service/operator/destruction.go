@@ -173,7 +173,7 @@ func (l *lookups) deletedBefore(r *gate.Request) (catalog.DeletedKey, error) {
 	}
 	regions := []string{s.Region}
 	if kms.IsMultiRegionID(k.ID) { // its material went with the last of them
-		regions = r.Regions
+		regions = r.Regions()
 	}
 	silent := 0
 	for _, region := range regions {

@@ -134,7 +134,7 @@ func (l *lookups) lookUp(r *gate.Request, q *kms.LookupEventsRequest) (any, erro
 
 // find searches the trails of all nodes, once it is the caller's turn.
 func (l *lookups) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnswer, silent int, err error) {
-	if r.Trail == nil {
+	if r.Trail() == nil {
 		return nil, 0, kms.Errorf(kms.CodeUnsupported, "This node keeps its audit records in no file, so there is nothing to look in.")
 	}
 	leave, ok := l.asking.Wait(r.Ctx, r.Scope.Account)
@@ -142,7 +142,7 @@ func (l *lookups) find(r *gate.Request, ask *eventsQuestion) (found []eventsAnsw
 		return nil, 0, tooManyEvents()
 	}
 	defer leave()
-	if err := r.Hold.Err(); err != nil { // sealed while it waited
+	if err := r.CheckSealed(); err != nil { // sealed while it waited
 		return nil, 0, err
 	}
 	return findEvents(r, ask)
@@ -224,12 +224,12 @@ func findEvents(r *gate.Request, q *eventsQuestion) (found []eventsAnswer, silen
 	}
 	ownPart := make(chan own, 1)
 	go func() {
-		answer, err := answerEvents(r.Ctx, r.Gate, q)
+		answer, err := answerEvents(r.Ctx, r.NodeName(), r.Trail(), q)
 		ownPart <- own{answer, err}
 	}()
 	silent, err = gate.AskMembers(r, questionEvents, q, func(a eventsAnswer) bool {
 		known := slices.ContainsFunc(found, func(b eventsAnswer) bool { return a.Node == b.Node })
-		if known || a.Node == "" || a.Node == r.NodeName {
+		if known || a.Node == "" || a.Node == r.NodeName() {
 			return false
 		}
 		hits := a.Page.Hits[:0]
@@ -275,29 +275,29 @@ func (l *lookups) answerMember(ctx context.Context, s *gate.Gate, _ *catalog.Vie
 		return nil, tooManyEvents()
 	}
 	defer leave()
-	return answerEvents(ctx, s, q)
+	return answerEvents(ctx, s.NodeName, s.Trail, q)
 }
 
 // answerEvents looks in this node's file.
-func answerEvents(ctx context.Context, s *gate.Gate, q *eventsQuestion) (eventsAnswer, error) {
-	if s.Trail == nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", s.NodeName)
+func answerEvents(ctx context.Context, node string, trail gate.Trail, q *eventsQuestion) (eventsAnswer, error) {
+	if trail == nil {
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnsupported, "%s keeps its audit records in no file.", node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, eventTime)
 	defer cancel()
 	query := q.Query
 	query.Limit, query.Bytes = min(query.Limit, maxEvents), memberBytes
-	if a := q.After; a != nil && a.Node == s.NodeName {
+	if a := q.After; a != nil && a.Node == node {
 		query.After = &a.Position
 	} else if a != nil {
-		query.After = &index.Position{Time: a.Position.Time, With: s.NodeName > a.Node}
+		query.After = &index.Position{Time: a.Position.Time, With: node > a.Node}
 	}
-	page, err := s.Trail.Search(ctx, query)
+	page, err := trail.Search(ctx, query)
 	if err != nil {
-		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its index is being made, or its files cannot be read.", s.NodeName).
+		return eventsAnswer{}, kms.Errorf(kms.CodeUnavailable, "The audit trail of %s cannot be searched now: its index is being made, or its files cannot be read.", node).
 			RetryIn(time.Second).WithCause(err)
 	}
-	return eventsAnswer{Node: s.NodeName, Page: page}, nil
+	return eventsAnswer{Node: node, Page: page}, nil
 }
 
 // eventPlace is a position among the records of all nodes: by time, the later first, then by node, then as the node has them.

@@ -127,7 +127,8 @@ func FuzzEventMarker(f *testing.F) {
 func pageOf(nodes []*gate.Gate, after *eventPlace, limit int) ([]index.Hit, *eventPlace, error) {
 	var found []eventsAnswer
 	for _, s := range nodes {
-		a, err := answerEvents(context.Background(), s, &eventsQuestion{Query: index.Query{Limit: limit}, After: after})
+		q := &eventsQuestion{Query: index.Query{Limit: limit}, After: after}
+		a, err := answerEvents(context.Background(), s.NodeName, s.Trail, q)
 		if err != nil {
 			return nil, nil, err
 		}

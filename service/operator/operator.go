@@ -120,7 +120,7 @@ func takeLevel(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uint64,
 }
 
 func checkHoldLevel(r *gate.Request, q *kms.HoldLevelRequest) error {
-	r.Parameters = append(r.Parameters, audit.Bool("off", q.Off))
+	r.NotePair(audit.Bool("off", q.Off))
 	return nil
 }
 

@@ -423,7 +423,7 @@ func handOver(r *gate.Request, pending *kms.Rekey, next seal.Config, shares []km
 		return &handedOver{rekey: pending.ID}, nil
 	}
 	question := keysQuestion{Rekey: pending.ID, Index: r.View.Index(), Shares: texts(shares)[:next.Threshold]}
-	have, given, refusing, taken := []string{r.NodeName}, &handedOver{rekey: pending.ID}, []string(nil), 0
+	have, given, refusing, taken := []string{r.NodeName()}, &handedOver{rekey: pending.ID}, []string(nil), 0
 	for range keysTries {
 		if _, err := gate.AskMembers(r, questionKeys, question, func(a keysAnswer) bool { have = append(have, a.Node); return true }); err != nil {
 			return nil, err

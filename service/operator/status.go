@@ -22,7 +22,7 @@ func clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uin
 	if err != nil {
 		return nil, 0, err
 	}
-	own, err := r.Watch.Report()
+	own, err := r.Watch().Report()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -34,5 +34,5 @@ func clusterStatus(ctx context.Context, r *gate.Request, _ *kms.Empty) (any, uin
 	if err != nil {
 		return nil, 0, err
 	}
-	return r.Watch.Judge(members, reports), 0, nil
+	return r.Watch().Judge(members, reports), 0, nil
 }

@@ -44,10 +44,10 @@ func PendingRekey(v *catalog.View) (*ceremony.PendingRekey, seal.Config, error) 
 
 // rekeyCollections lists the collections of shares that begin or finish a rekey.
 func rekeyCollections(r *gate.Request) []ceremony.Collection {
-	if r.Collector == nil {
+	if r.Collector() == nil {
 		return nil
 	}
-	return r.Collector.Collections(r.Ctx, ceremony.KindRekey, ceremony.KindRekeyFinish)
+	return r.Collector().Collections(r.Ctx, ceremony.KindRekey, ceremony.KindRekeyFinish)
 }
 
 // cancelCollections wipes the shares that were collected for a rekey, and reports whether there were any.
@@ -55,7 +55,7 @@ func cancelCollections(r *gate.Request) (bool, error) {
 	return gate.Once(r, func() (bool, error) {
 		all := rekeyCollections(r)
 		for _, c := range all {
-			if _, err := r.Collector.Cancel(r.Ctx, c.ID); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
+			if _, err := r.Collector().Cancel(r.Ctx, c.ID); err != nil && kms.CodeOf(err) != kms.CodeNotFound {
 				return false, err
 			}
 		}

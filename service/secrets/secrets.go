@@ -111,7 +111,7 @@ func findOrMake(r *gate.Request, c *gate.Change, name string) (*kms.Secret, erro
 		return s, err
 	}
 	return &kms.Secret{Schema: 1, Scope: r.Scope, Name: name, Created: r.LogNow()},
-		c.RequireBelow(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys, "The account", "secrets")
+		c.RequireBelow(r, r.View.IDs().SecretsOf(r.Scope.Account), r.MaxKeys(), "The account", "secrets")
 }
 
 // finish writes a secret's record. It comes first among the writes, because changes that meet take turns by their first write.
@@ -201,7 +201,7 @@ func checkUpdate(r *gate.Request, q *kms.UpdateSecretRequest) error {
 	}
 	r.NoteMap("metadata", q.Metadata)
 	if q.CASRequired != nil {
-		r.Parameters = append(r.Parameters, audit.Bool("casRequired", *q.CASRequired))
+		r.NotePair(audit.Bool("casRequired", *q.CASRequired))
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func useKey(r *gate.Request, k *catalog.Key, as *kms.Operation, alias string, co
 	if k.Spec != kms.SymmetricDefault {
 		return kms.Errorf(kms.CodeInvalidKeyUsage, "%s key spec is %s: secrets need a symmetric encryption key.", k.ARN, k.Spec)
 	}
-	r.Used[0], r.UsedKeys = k, 1
+	r.NoteOnlyKeyUsed(k)
 	return kms.CheckState(kms.StatesUse, k.StateAt(r.LogNow()), k.ARN)
 }
 

@@ -118,5 +118,5 @@ func makeRoom(r *gate.Request, c *gate.Change, s *kms.Secret, next int) (destroy
 	if len(destroyed) > 0 {
 		return destroyed, nil
 	}
-	return nil, c.RequireBelow(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys, "The account", "versions of secrets")
+	return nil, c.RequireBelow(r, r.View.IDs().SecretValuesOf(s.Scope.Account), r.MaxKeys(), "The account", "versions of secrets")
 }

@@ -55,7 +55,7 @@ var Bugs = []Bug{
 	}},
 	// A sealed node turns callers away without a record.
 	{Name: "refusal-without-record", Rules: []check.Rule{check.Audited}, edits: []edit{
-		{"service/gate/record.go", "blocked := r.Audit.Append(&rec)", "if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
+		{"service/gate/record.go", "blocked := r.gate.Audit.Append(&rec)", "if BUG && kms.CodeOf(err) == kms.CodeSealed { return nil }; OLD"},
 	}},
 	// A caller's permissions stay cached until the access key changes, whatever becomes of the policies.
 	{Name: "stale-policy", Rules: []check.Rule{check.Revocation}, edits: []edit{

@@ -1,0 +1,47 @@
+package gate
+
+import (
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/seal/provider"
+)
+
+// NodeState is the part of Node that operations may use. It can neither propose nor confirm.
+type NodeState interface {
+	Lease() error
+	Due(t int64) bool
+	Seen(v *fsm.View) fsm.Clock
+}
+
+// NodeName returns the name of this node.
+func (r *Request) NodeName() string { return r.gate.NodeName }
+
+// Regions returns the regions that are served. The caller must not change the slice.
+func (r *Request) Regions() []string { return r.gate.Regions }
+
+// MaxKeys returns how many keys an account may have.
+func (r *Request) MaxKeys() uint64 { return r.gate.MaxKeys }
+
+// OIDC returns the verifier of web identities, or nil if the node accepts none.
+func (r *Request) OIDC() *oidc.Verifier { return r.gate.OIDC }
+
+// LoopbackIssuers reports whether issuers of web identities may be reached over HTTP on loopback.
+func (r *Request) LoopbackIssuers() bool { return r.gate.LoopbackIssuers }
+
+// Provider returns the provider that unseals this node, or nil if there is none.
+func (r *Request) Provider() provider.Provider { return r.gate.Provider }
+
+// ProviderAt returns the value of the setting auto_unseal that names the provider.
+func (r *Request) ProviderAt() string { return r.gate.ProviderAt }
+
+// Collector returns the collector of key shares, or nil if shares are only accepted all at once.
+func (r *Request) Collector() Collector { return r.gate.Collector }
+
+// Trail returns this node's audit trail, or nil if the node writes its records to no file.
+func (r *Request) Trail() Trail { return r.gate.Trail }
+
+// Watch returns the source of this node's status report.
+func (r *Request) Watch() Watch { return r.gate.Watch }
+
+// CheckAudit returns an error while audit records cannot be written.
+func (r *Request) CheckAudit() error { return r.gate.Audit.Healthy() }
