@@ -73,7 +73,7 @@ func whole() *Record {
 	return r
 }
 
-// Every field of a record is written, and what a line has stands in docs/operations/audit.md.
+// Every field of a record is written, and what a line has stands in docs/reference/audit-records.md.
 func TestEveryFieldIsWritten(t *testing.T) {
 	line := string(whole().AppendJSON(nil))
 	var change func(at string, r *Record, v reflect.Value)
@@ -106,7 +106,7 @@ func TestEveryFieldIsWritten(t *testing.T) {
 	r := whole()
 	change("Record", r, reflect.ValueOf(r).Elem())
 
-	page, err := os.ReadFile("../docs/operations/audit.md")
+	page, err := os.ReadFile("../docs/reference/audit-records.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func TestEveryFieldIsWritten(t *testing.T) {
 	maps.Copy(members, members["additionalEventData"].(map[string]any))
 	for name := range members {
 		if !strings.Contains(string(page), "`"+name+"`") {
-			t.Errorf("docs/operations/audit.md does not say what %s is", name)
+			t.Errorf("docs/reference/audit-records.md does not say what %s is", name)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func ask(t *testing.T, name string, svc failing) (lines []map[string]any, id str
 }
 
 func TestEveryDoorIsAsked(t *testing.T) {
-	page, err := os.ReadFile("../docs/operations/audit.md")
+	page, err := os.ReadFile("../docs/reference/audit-records.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestEveryDoorIsAsked(t *testing.T) {
 			t.Errorf("the door %s has no row in requests", name)
 		}
 		if !strings.Contains(string(page), "`"+name+"`") {
-			t.Errorf("docs/operations/audit.md does not name the door %s", name)
+			t.Errorf("docs/reference/audit-records.md does not name the door %s", name)
 		}
 	}
 }
