@@ -25,7 +25,7 @@ type object = map[string]any
 // openAPI returns the OpenAPI 3.1 document of the route table. Schemas come from the Go types that
 // the door decodes into and encodes from.
 func openAPI(version string) []byte {
-	g := generator{schemas: object{}, described: comments()}
+	g := generator{schemas: object{}, described: descriptions()}
 	paths := object{}
 	var tags []object
 	for _, rt := range wire.Routes() {
