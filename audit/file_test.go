@@ -155,16 +155,6 @@ func openSink(t testing.TB, d *disk, o FileOptions) (*FileSink, string) {
 	return s, path
 }
 
-func waitFor(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !cond(); {
-		if time.Now().After(end) {
-			t.Fatalf("waited in vain until %s", what)
-		}
-		<-time.After(time.Millisecond)
-	}
-}
-
 // write writes lines as one batch.
 func write(s Sink, lines ...string) error {
 	b := &Batch{First: 1}

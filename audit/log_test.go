@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -109,7 +110,7 @@ func TestASlowSinkBeyondTheRequiredIsNotWaitedFor(t *testing.T) {
 		}
 	}
 	close(slow.hang)
-	waitFor(t, "the slow sink has the same lines", func() bool { return bytes.Equal(slow.bytes(), quick.bytes()) })
+	wait.Until(t, "the slow sink has the same lines", func() bool { return bytes.Equal(slow.bytes(), quick.bytes()) })
 }
 
 func TestHealthyRecoversByItself(t *testing.T) {

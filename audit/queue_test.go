@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -267,7 +268,7 @@ func TestFailureWhileABatchIsMade(t *testing.T) {
 		r.disks[1].set(func() { r.disks[1].failOnce = true })
 		r.log.SetSigner(while(func() {
 			release()
-			waitFor(t, "the write has failed", func() bool { return !r.log.Stats().Sinks[1].Healthy })
+			wait.Until(t, "the write has failed", func() bool { return !r.log.Stats().Sinks[1].Healthy })
 		}))
 		_, _, err := r.log.SignHead()
 		must(t, err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/audit/chain"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // key signs heads of node-a.
@@ -428,7 +429,7 @@ func TestRemovalFails(t *testing.T) {
 	s, path := openSink(t, d, FileOptions{RetainSize: 1, MaxSize: 1})
 	l, err := New(Options{Sinks: []Sink{s}, Node: "node-a"})
 	must(t, err, l.Append(record("Rotated")))
-	waitFor(t, "it is told", func() bool {
+	wait.Until(t, "it is told", func() bool {
 		must(t, l.Append(record("After"))) // a sweep that finds another under way is left to the next record
 		return errors.Is(l.Stats().Sinks[0].LastError, syscall.EPERM)
 	})

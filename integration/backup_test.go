@@ -329,8 +329,8 @@ func TestGoingBack(t *testing.T) {
 func TestBackupOfRelease1(t *testing.T) {
 	t.Parallel()
 	clock := &thatTime{start: time.Now()}
-	seams := func(_ int, s *server.TestHooks) { s.Clock = clock }
-	old, n := oldNode(t, testcluster.Options{Seams: seams})
+	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
+	old, n := oldNode(t, testcluster.Options{Hooks: hooks})
 	k := unpackKept(t, filepath.Join("testdata", "release1", "snapshot.tar.gz"), n.Dir)
 	clock.then = k.Time
 	old.Shares, old.AccessKeyID, old.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
@@ -343,7 +343,7 @@ func TestBackupOfRelease1(t *testing.T) {
 	o.must(nil, "operator", "snapshot", "save", file)
 	old.Stop()
 
-	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: worldly, Empty: true, Seams: seams})
+	c := testcluster.Start(t, testcluster.Options{TLS: true, Config: worldly, Empty: true, Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, t.TempDir(), nil}).run(nil, "operator", "snapshot", "restore", file); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 )
@@ -61,7 +62,7 @@ func startDev(t *testing.T, base int, dir, envFile string) *dev {
 	}
 	go func() { d.cmd.Wait(); close(d.done) }()
 	t.Cleanup(func() { d.cmd.Process.Kill(); <-d.done })
-	poll(t, 40*time.Second, "the env file", func() error {
+	wait.For(t, 40*time.Second, "the env file", func() error {
 		select {
 		case <-d.done:
 			t.Fatalf("dev ended:\n%s", d.out)
@@ -101,23 +102,6 @@ func (d *dev) client(addrs ...string) *client.Client {
 		d.t.Fatal(err)
 	}
 	return c
-}
-
-func poll(t *testing.T, limit time.Duration, what string, f func() error) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %s: %v", what, limit, err)
-		}
-		<-tick.C
-	}
 }
 
 // freeBase returns a base port whose API and peer ports were free a moment ago, below the range of
@@ -178,7 +162,7 @@ func TestDev(t *testing.T) {
 		t.Fatal(err)
 	}
 	restart := exec.Command(testcluster.Binary(t), "dev", "restart", "1", "--base-port", strconv.Itoa(base))
-	poll(t, 20*time.Second, "dev restart", func() error {
+	wait.For(t, 20*time.Second, "dev restart", func() error {
 		again := exec.Command(restart.Path, restart.Args[1:]...)
 		if out, err := again.CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", err, out) // "is running" until the death is noticed
@@ -205,7 +189,7 @@ func TestDev(t *testing.T) {
 	_, err = cl.RekeyFinish(background(t), &ceremony.KeySharesRequest{KeyShares: made.Shares})
 	check(t, err)
 	check(t, syscall.Kill(d.pid(1), syscall.SIGKILL))
-	poll(t, 20*time.Second, "dev restart with shares of before", func() error {
+	wait.For(t, 20*time.Second, "dev restart with shares of before", func() error {
 		out, err := exec.Command(restart.Path, restart.Args[1:]...).CombinedOutput()
 		if err == nil {
 			t.Fatalf("%s", out)
@@ -238,7 +222,7 @@ func TestDev(t *testing.T) {
 	again.cmd.Process.Kill()
 	<-again.done
 	for i := range 3 {
-		poll(t, 10*time.Second, fmt.Sprintf("the end of node-%d", i), func() error {
+		wait.For(t, 10*time.Second, fmt.Sprintf("the end of node-%d", i), func() error {
 			if err := syscall.Kill(again.pid(i), 0); err == nil {
 				return errNotYet
 			}
@@ -252,7 +236,7 @@ func TestDevLinesWork(t *testing.T) {
 	t.Parallel()
 	base, dir := freeBase(t, 1), t.TempDir()
 	d := startDev(t, base, filepath.Join(dir, "data"), filepath.Join(dir, "env"))
-	poll(t, 10*time.Second, "the end of the welcome", func() error {
+	wait.For(t, 10*time.Second, "the end of the welcome", func() error {
 		if !strings.Contains(d.out.String(), "Ctrl-C") {
 			return errNotYet
 		}

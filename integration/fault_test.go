@@ -40,7 +40,7 @@ func (f *faultyStore) StoreLogs(logs []*raft.Log) error {
 func (f *faultyStore) StoreLog(l *raft.Log) error { return f.StoreLogs([]*raft.Log{l}) }
 
 // faultyDisks gives every node a faultyStore and a watchdog that the test drives.
-func faultyDisks() (seams func(int, *server.TestHooks), disks []*faultyStore, ticks []chan time.Time) {
+func faultyDisks() (hooks func(int, *server.TestHooks), disks []*faultyStore, ticks []chan time.Time) {
 	disks, ticks = make([]*faultyStore, 3), make([]chan time.Time, 3)
 	for i := range 3 {
 		disks[i], ticks[i] = &faultyStore{}, make(chan time.Time)
@@ -67,8 +67,8 @@ func TestFailingDiskOfTheLeader(t *testing.T) {
 	for _, fault := range []string{"fail", "hang"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
-			seams, disks, ticks := faultyDisks()
-			c := testcluster.Start(t, testcluster.Options{Seams: seams})
+			hooks, disks, ticks := faultyDisks()
+			c := testcluster.Start(t, testcluster.Options{Hooks: hooks})
 			key := createKey(t, c.Client(), "before")
 			old := c.Leader()
 			at := indexOf(c, old)

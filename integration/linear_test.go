@@ -510,7 +510,7 @@ func linearRound(t *testing.T, c *testcluster.Cluster, faults []fault) {
 func TestLinearizable(t *testing.T) {
 	t.Parallel()
 	// Proposals give up early, so that many outcomes are unknown.
-	c := testcluster.Start(t, testcluster.Options{Seams: func(_ int, s *server.TestHooks) {
+	c := testcluster.Start(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) {
 		s.Timing = func(t *cluster.Timing) { testcluster.FastTiming(t); t.Propose = 300 * time.Millisecond }
 	}})
 	for range rounds(1, 10) {

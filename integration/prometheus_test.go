@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -63,7 +64,7 @@ func startPrometheus(t *testing.T, addrs []string, flags ...string) prometheus {
 		}
 	})
 	p := prometheus{t, "http://" + addr}
-	poll(t, time.Minute, "prometheus is ready", func() error {
+	wait.For(t, time.Minute, "prometheus is ready", func() error {
 		r, err := http.Get(p.base + "/-/ready")
 		if err != nil {
 			return err
@@ -113,7 +114,7 @@ func (p prometheus) query(expr string) (result []sample, err error) {
 // eventually waits until an expression has a result that ok accepts.
 func (p prometheus) eventually(what, expr string, ok func([]sample) bool) {
 	p.t.Helper()
-	poll(p.t, time.Minute, what, func() error {
+	wait.For(p.t, time.Minute, what, func() error {
 		result, err := p.query(expr)
 		if err == nil && !ok(result) {
 			err = fmt.Errorf("%s gives %v", expr, result)

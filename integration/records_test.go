@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // TestOneRequestInAnswerLogAndRecord seals a cluster within a trace: request and trace are the same in the answer, in the record
@@ -39,7 +40,7 @@ func TestOneRequestInAnswerLogAndRecord(t *testing.T) {
 		if len(lines) != 1 || !strings.Contains(lines[0], `"traceId":"`+traceID+`"`) || (i == 0) != strings.Contains(lines[0], `"requestID":"`+id+`"`) {
 			t.Errorf("%s recorded %v", n.Name, lines)
 		}
-		poll(t, 20*time.Second, "the log line of "+n.Name, func() error {
+		wait.For(t, 20*time.Second, "the log line of "+n.Name, func() error {
 			log, err := os.ReadFile(filepath.Join(n.Dir, "server.log"))
 			if err != nil {
 				return err
@@ -61,7 +62,7 @@ func TestNodeEventsAreRecorded(t *testing.T) {
 	leader := c.Leader()
 	events := func(n *testcluster.Node, name string, want int) {
 		t.Helper()
-		poll(t, 20*time.Second, name+" of "+n.Name, func() error {
+		wait.For(t, 20*time.Second, name+" of "+n.Name, func() error {
 			lines := auditLines(t, n, name)
 			if len(lines) != want {
 				return notYet("%d records: %v", len(lines), lines)
@@ -79,7 +80,7 @@ func TestNodeEventsAreRecorded(t *testing.T) {
 		events(n, "NodeStarted", 1)
 		events(n, "NodeUnsealed", 1)
 	}
-	poll(t, 20*time.Second, "the leader's election", func() error {
+	wait.For(t, 20*time.Second, "the leader's election", func() error {
 		if n := len(auditLines(t, leader, "LeadershipGained")); n == 0 {
 			return notYet("none")
 		}

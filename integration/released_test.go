@@ -74,8 +74,8 @@ func TestBackupOfRelease2(t *testing.T) {
 	dir := t.TempDir()
 	k := unpackKept(t, filepath.Join("testdata", "release2", "log.tar.gz"), dir)
 	clock := &thatTime{then: k.Time, start: time.Now()}
-	seams := func(_ int, s *server.TestHooks) { s.Clock = clock }
-	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Seams: seams})
+	hooks := func(_ int, s *server.TestHooks) { s.Clock = clock }
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1, TLS: true, Config: worldly, Empty: true, Hooks: hooks})
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey
 	c.Eventually(30*time.Second, "the new cluster takes the backup", func(context.Context) error {
 		if problem, err := (operator{t, c, dir, nil}).run(nil, "operator", "snapshot", "restore",
@@ -242,7 +242,7 @@ func (c thatTime) Boot() time.Duration { return time.Since(c.start) }
 func openDirectory(t *testing.T, release int, archive string) {
 	t.Helper()
 	clock := &thatTime{start: time.Now()}
-	c, n := oldNode(t, testcluster.Options{Seams: func(_ int, s *server.TestHooks) { s.Clock = clock }})
+	c, n := oldNode(t, testcluster.Options{Hooks: func(_ int, s *server.TestHooks) { s.Clock = clock }})
 	k := unpackKept(t, archive, n.Dir)
 	clock.then = k.Time
 	c.Shares, c.AccessKeyID, c.SecretAccessKey = k.Shares, k.AccessKeyID, k.SecretAccessKey

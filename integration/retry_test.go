@@ -83,7 +83,7 @@ func TestCreateWhoseLeaderIsCutOff(t *testing.T) {
 	t.Parallel()
 	var a ambush
 	var leads atomic.Int32
-	c := testcluster.Start(t, testcluster.Options{Seams: func(i int, s *server.TestHooks) {
+	c := testcluster.Start(t, testcluster.Options{Hooks: func(i int, s *server.TestHooks) {
 		s.Log.Wrap = func(inner storage.Store) storage.Store {
 			return ambushedStore{inner, func(logs []*raft.Log) { a.pass(i, int(leads.Load()), logs) }}
 		}

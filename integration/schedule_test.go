@@ -61,10 +61,10 @@ func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config))
 	for range nodes {
 		s.clocks = append(s.clocks, &shifted{begin: time.Now().Add(-time.Hour), passed: &s.passed})
 	}
-	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config, Seams: func(i int, seams *server.TestHooks) {
-		seams.Clock = s.clocks[i]
-		timing := seams.Timing
-		seams.Timing = func(to *cluster.Timing) {
+	s.Cluster = testcluster.Start(t, testcluster.Options{Nodes: nodes, Config: config, Hooks: func(i int, hooks *server.TestHooks) {
+		hooks.Clock = s.clocks[i]
+		timing := hooks.Timing
+		hooks.Timing = func(to *cluster.Timing) {
 			timing(to)
 			to.Schedule, to.Calm = 50*time.Millisecond, 300*time.Millisecond
 		}

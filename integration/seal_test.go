@@ -22,6 +22,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 )
@@ -220,7 +221,7 @@ func TestNothingReadableAtRest(t *testing.T) {
 	canaries["key id, raw"] = id[:]
 
 	for _, n := range c.Nodes {
-		poll(t, 30*time.Second, "a snapshot of "+n.Name, func() error {
+		wait.For(t, 30*time.Second, "a snapshot of "+n.Name, func() error {
 			if found, _ := filepath.Glob(filepath.Join(n.DataDir(), "raft", "snapshots", "*")); len(found) == 0 {
 				return errors.New("there is none")
 			}

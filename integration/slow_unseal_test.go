@@ -39,7 +39,7 @@ func TestNodesOpenTogether(t *testing.T) {
 	t.Parallel()
 	decrypting, finish := context.WithCancel(t.Context())
 	defer finish()
-	c := testcluster.Start(t, testcluster.Options{Sealed: true, Seams: func(_ int, s *server.TestHooks) {
+	c := testcluster.Start(t, testcluster.Options{Sealed: true, Hooks: func(_ int, s *server.TestHooks) {
 		s.Logger = slog.New(stallsAt{"decrypting the records", decrypting})
 	}})
 	given := make(chan struct{})
@@ -77,7 +77,7 @@ func TestNodeCatchesUpBeforeItUnseals(t *testing.T) {
 		Config: func(_ int, c *server.Config) {
 			c.Raft.SnapshotThreshold, c.Raft.SnapshotInterval = 1, 50*time.Millisecond
 		},
-		Seams: func(i int, s *server.TestHooks) {
+		Hooks: func(i int, s *server.TestHooks) {
 			s.Log.Ticks = make(chan time.Time) // a slow disk, not one that hangs
 			s.Log.Wrap = func(inner storage.Store) storage.Store {
 				return ambushedStore{inner, func([]*raft.Log) {

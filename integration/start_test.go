@@ -114,7 +114,7 @@ func (c *ahead) Boot() time.Duration { return time.Since(c.start) + time.Duratio
 func TestInitWithoutTheTime(t *testing.T) {
 	t.Parallel()
 	clocks := []*ahead{{start: time.Now()}, {start: time.Now()}, {start: time.Now()}}
-	c := testcluster.Start(t, testcluster.Options{Empty: true, Seams: func(i int, s *server.TestHooks) {
+	c := testcluster.Start(t, testcluster.Options{Empty: true, Hooks: func(i int, s *server.TestHooks) {
 		s.Clock = clocks[i]
 		timing := s.Timing
 		s.Timing = func(to *cluster.Timing) { timing(to); to.Contact = 4 * time.Second } // a node asks for the time each second

@@ -15,7 +15,7 @@ import (
 // TestEveryReplicaErrorHasACode reads the replica's kinds from its source: each has a code outside,
 // and only the unknown outcome is unknown.
 func TestEveryReplicaErrorHasACode(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "replica/rpc/errors.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "cluster/rpc/errors.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // TestEveryFlippedByteOfAnEntryIsFound flips, in a log of equal entries, byte i of what is stored
@@ -165,7 +167,7 @@ func TestCorruptionWhileRunningIsLatched(t *testing.T) {
 			if err := r.StoreLog(entry(6)); !errors.Is(err, ErrFailed) || !errors.As(err, &corrupt) {
 				t.Errorf("a write after it: %v", err)
 			}
-			waitFor(t, "OnTrouble was told", func() bool {
+			wait.Until(t, "OnTrouble was told", func() bool {
 				calls := r.told.all()
 				return len(calls) == 1 && errors.Is(calls[0], ErrFailed) && errors.As(calls[0], &corrupt)
 			})
@@ -229,7 +231,7 @@ func TestFirstWriteErrorIsLatched(t *testing.T) {
 			if err := r.GetLog(3, new(raft.Log)); err != nil {
 				t.Errorf("reads go on: %v", err)
 			}
-			waitFor(t, "OnTrouble was told", func() bool {
+			wait.Until(t, "OnTrouble was told", func() bool {
 				calls := r.told.all()
 				return len(calls) == 1 && errors.Is(calls[0], broken)
 			})
@@ -247,7 +249,7 @@ func TestHungWriteIsToldByTicksAlone(t *testing.T) {
 			t.Errorf("the hung write ended well, but: %v", err)
 		}
 	})
-	waitFor(t, "the write hangs", func() bool { return r.busy() == 1 })
+	wait.Until(t, "the write hangs", func() bool { return r.busy() == 1 })
 	for range defaultHangTicks {
 		r.tick()
 	}
@@ -258,16 +260,16 @@ func TestHungWriteIsToldByTicksAlone(t *testing.T) {
 	if err := r.Trouble(); !errors.Is(err, ErrDiskHung) || !strings.Contains(err.Error(), "storing entries") {
 		t.Fatalf("beyond 3 s: %v", err)
 	}
-	waitFor(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
+	wait.Until(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
 	writes.Go(func() { // a second write waits behind the hung one and must not end the trouble early
 		if err := r.Set([]byte("k"), []byte("v")); err != nil {
 			t.Error(err)
 		}
 	})
-	waitFor(t, "the second write waits", func() bool { return r.busy() == 2 })
+	wait.Until(t, "the second write waits", func() bool { return r.busy() == 2 })
 	close(hang)
 	writes.Wait()
-	waitFor(t, "OnRecovered was told", func() bool {
+	wait.Until(t, "OnRecovered was told", func() bool {
 		calls := r.told.all()
 		return len(calls) == 2 && calls[1] == nil
 	})
@@ -295,16 +297,16 @@ func TestHungThenFailed(t *testing.T) {
 	r.faults.set(func() { r.faults.hang, r.faults.fail = hang, broken })
 	done := make(chan error, 1)
 	go func() { done <- r.StoreLog(entry(1)) }()
-	waitFor(t, "the write hangs", func() bool { return r.busy() == 1 })
+	wait.Until(t, "the write hangs", func() bool { return r.busy() == 1 })
 	for range defaultHangTicks + 1 {
 		r.tick()
 	}
-	waitFor(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
+	wait.Until(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
 	close(hang)
 	if err := <-done; !errors.Is(err, broken) {
 		t.Error(err)
 	}
-	waitFor(t, "the failure was told", func() bool {
+	wait.Until(t, "the failure was told", func() bool {
 		calls := r.told.all()
 		return len(calls) == 2 && errors.Is(calls[1], ErrFailed)
 	})
@@ -317,11 +319,11 @@ func TestTickerDrivesTheWatchdog(t *testing.T) {
 	r.faults.set(func() { r.faults.hang = hang })
 	done := make(chan error, 1)
 	go func() { done <- r.StoreLog(entry(1)) }()
-	waitFor(t, "the write hangs", func() bool { return r.busy() == 1 })
+	wait.Until(t, "the write hangs", func() bool { return r.busy() == 1 })
 	for range 3 {
 		ticks <- time.Time{}
 	}
-	waitFor(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
+	wait.Until(t, "OnTrouble was told", func() bool { return len(r.told.all()) == 1 })
 	close(hang)
 	must(t, <-done)
 }
@@ -366,7 +368,7 @@ func TestLowWaterMark(t *testing.T) {
 	if r.faults.seen != 0 {
 		t.Error("the refused write reached the disk")
 	}
-	waitFor(t, "OnTrouble was told", func() bool {
+	wait.Until(t, "OnTrouble was told", func() bool {
 		calls := r.told.all()
 		return len(calls) == 1 && errors.Is(calls[0], ErrDiskLow)
 	})
@@ -388,7 +390,7 @@ func TestLowWaterMark(t *testing.T) {
 		t.Errorf("just above the mark: %v", err)
 	}
 	free.Store(1250)
-	waitFor(t, "OnRecovered was told", func() bool {
+	wait.Until(t, "OnRecovered was told", func() bool {
 		r.tick()
 		calls := r.told.all()
 		return len(calls) == 2 && calls[1] == nil
@@ -396,7 +398,7 @@ func TestLowWaterMark(t *testing.T) {
 	must(t, r.StoreLog(entry(7)))
 	// The watchdog also notices a disk that fills while nothing is written.
 	free.Store(1)
-	waitFor(t, "trouble was told", func() bool { r.tick(); return len(r.told.all()) == 3 })
+	wait.Until(t, "trouble was told", func() bool { r.tick(); return len(r.told.all()) == 3 })
 }
 
 func TestCloseDoesNotWaitForAHungWrite(t *testing.T) {
@@ -405,7 +407,7 @@ func TestCloseDoesNotWaitForAHungWrite(t *testing.T) {
 	r.faults.set(func() { r.faults.hang = hang })
 	done := make(chan error, 1)
 	go func() { done <- r.StoreLog(entry(1)) }()
-	waitFor(t, "the write hangs", func() bool { return r.busy() == 1 })
+	wait.Until(t, "the write hangs", func() bool { return r.busy() == 1 })
 	if err := r.Close(); !errors.Is(err, ErrDiskHung) {
 		t.Errorf("Close: %v", err)
 	}
@@ -455,7 +457,7 @@ func TestArmedStoreParksInsteadOfPanicking(t *testing.T) {
 				do(r)
 				returned.Store(true)
 			}()
-			waitFor(t, "the trouble was told", func() bool { return len(r.told.all()) == 1 })
+			wait.Until(t, "the trouble was told", func() bool { return len(r.told.all()) == 1 })
 			select {
 			case <-ended:
 				t.Error("it did not wait for Release")
@@ -505,7 +507,7 @@ func TestRaftOutlivesAFailedDisk(t *testing.T) {
 	must(t, err)
 	r.Arm()
 	must(t, node.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: addr}}}).Error())
-	waitFor(t, "it leads", func() bool { return node.State() == raft.Leader })
+	wait.Until(t, "it leads", func() bool { return node.State() == raft.Leader })
 	must(t, node.Apply([]byte("one"), time.Second).Error())
 
 	broken := errors.New("input/output error")
@@ -513,8 +515,8 @@ func TestRaftOutlivesAFailedDisk(t *testing.T) {
 	if err := node.Apply([]byte("two"), time.Second).Error(); !errors.Is(err, broken) {
 		t.Fatalf("Apply on a failed disk: %v", err)
 	}
-	waitFor(t, "the trouble was told", func() bool { return errors.Is(r.Trouble(), broken) && len(r.told.all()) == 1 })
-	waitFor(t, "it leads no more", func() bool { return node.State() != raft.Leader })
+	wait.Until(t, "the trouble was told", func() bool { return errors.Is(r.Trouble(), broken) && len(r.told.all()) == 1 })
+	wait.Until(t, "it leads no more", func() bool { return node.State() != raft.Leader })
 	stopped := node.Shutdown()
 	r.Release()
 	must(t, stopped.Error())
@@ -531,7 +533,7 @@ func TestCallbacksMayBlock(t *testing.T) {
 	if err := r.StoreLog(entry(1)); err == nil {
 		t.Fatal("no error")
 	}
-	waitFor(t, "OnTrouble was called", func() bool { return len(r.told.all()) == 1 })
+	wait.Until(t, "OnTrouble was called", func() bool { return len(r.told.all()) == 1 })
 	r.tick() // neither writes nor the watchdog wait for it
 	if err := r.StoreLog(entry(1)); !errors.Is(err, ErrFailed) {
 		t.Error(err)

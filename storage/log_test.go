@@ -88,17 +88,6 @@ func (c *told) all() []error {
 	return slices.Clone(c.calls)
 }
 
-// waitFor polls until cond holds.
-func waitFor(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !cond(); {
-		if time.Now().After(end) {
-			t.Fatalf("waited in vain until %s", what)
-		}
-		<-time.After(time.Millisecond)
-	}
-}
-
 // rig is a LogStore on a faulty disk, with a watchdog that ticks only when a test calls tick.
 type rig struct {
 	*LogStore

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // grown is a log whose file is large and mostly free, and what it has.
@@ -193,7 +195,7 @@ func TestShrinkingBesideRaft(t *testing.T) {
 	}
 	node, _ := start(g.LogStore)
 	must(t, node.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}).Error())
-	waitFor(t, "it leads", func() bool { return node.State() == raft.Leader })
+	wait.Until(t, "it leads", func() bool { return node.State() == raft.Leader })
 	stop, ended := make(chan struct{}), make(chan int)
 	go func() {
 		for n := 0; ; n++ {
@@ -244,7 +246,7 @@ func TestShrinkingBesideRaft(t *testing.T) {
 	must(t, errors.Join(g.Trouble(), node.Shutdown().Error(), g.Close()))
 
 	node, machine := start(openLog(t, g.dir, LogOptions{Ticks: make(chan time.Time)}))
-	waitFor(t, "it leads again", func() bool { return node.State() == raft.Leader })
+	wait.Until(t, "it leads again", func() bool { return node.State() == raft.Leader })
 	must(t, errors.Join(node.Barrier(0).Error(), node.Shutdown().Error()))
 	if logs := machine.Logs(); len(logs) != made || string(logs[made-1]) != fmt.Sprint("command ", made-1) {
 		t.Errorf("%d commands are there, and %d were made", len(logs), made)
@@ -318,18 +320,18 @@ func TestShrinkingBegins(t *testing.T) {
 		for range shrinkTicks - 1 {
 			ticks <- time.Time{}
 		}
-		waitFor(t, "the last look at the disk has ended", settled) // or the next one is left out
+		wait.Until(t, "the last look at the disk has ended", settled) // or the next one is left out
 		ticks <- time.Time{}
 	}
 	g.mu.Lock()
 	g.idle = 0 // as if they had been in use a moment ago
 	g.mu.Unlock()
 	hour()
-	waitFor(t, "it was looked at", settled)
+	wait.Until(t, "it was looked at", settled)
 	if g.size() != before {
 		t.Errorf("the file has %d bytes, and had %d", g.size(), before)
 	}
 	hour()
-	waitFor(t, "the file is smaller", func() bool { return settled() && g.size() < before/3 })
+	wait.Until(t, "the file is smaller", func() bool { return settled() && g.size() < before/3 })
 	must(t, g.same(g.LogStore))
 }

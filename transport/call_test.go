@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/internal/trace"
 )
 
@@ -379,7 +380,7 @@ func TestCallsInFlightAreBounded(t *testing.T) {
 	}
 	cancel()
 	group.Wait()
-	eventually(t, "the places are free again", func() bool {
+	wait.Until(t, "the places are free again", func() bool {
 		_, err := nodes[1].Call(within(t), "few", "echo", nil)
 		return err == nil
 	})
@@ -416,7 +417,7 @@ func TestServedBytesAreBounded(t *testing.T) {
 	}
 	cancel()
 	group.Wait()
-	eventually(t, "there is room again", func() bool { return call() == nil })
+	wait.Until(t, "there is room again", func() bool { return call() == nil })
 }
 
 func TestCloseEndsHandlersAndCalls(t *testing.T) {

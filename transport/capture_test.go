@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // tap keeps every byte that crosses the connections it made.
@@ -92,7 +94,7 @@ func TestWireShowsNothing(t *testing.T) {
 			t.Fatalf("%q, %v", answer, err)
 		}
 	}
-	eventually(t, "gossip has crossed", func() bool { return len(gossipA.Members()) == 2 })
+	wait.Until(t, "gossip has crossed", func() bool { return len(gossipA.Members()) == 2 })
 
 	received := make(chan string, 1)
 	go func() {

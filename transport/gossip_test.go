@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // gossiping starts a node that finds others by gossip only: its Resolve knows nobody.
@@ -53,7 +55,7 @@ func TestGossipLearnsAddresses(t *testing.T) {
 	_, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
 	_, c := gossiping(t, n, n.config("c"), n.seed("b"))
 	for i, g := range []*Gossip{a, b, c} {
-		eventually(t, fmt.Sprintf("node %d knows all", i), func() bool { return len(g.Members()) == 3 })
+		wait.Until(t, fmt.Sprintf("node %d knows all", i), func() bool { return len(g.Members()) == 3 })
 		for _, name := range []string{"a", "b", "c"} {
 			if addr, ok := g.Addr(name); !ok || addr != n.seed(name) {
 				t.Errorf("node %d has %s at %q", i, name, addr)
@@ -80,7 +82,7 @@ func TestGossipFollowsAMove(t *testing.T) {
 	_, a := gossiping(t, n, n.config("a"))
 	node, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
 	first := n.seed("b")
-	eventually(t, "a sees b", func() bool { addr, _ := a.Addr("b"); return addr == first })
+	wait.Until(t, "a sees b", func() bool { addr, _ := a.Addr("b"); return addr == first })
 	moved := n.config("b")
 	listener, err := net.Listen("tcp", "127.0.0.1:0") // while the first port is still taken
 	if err != nil {
@@ -91,21 +93,21 @@ func TestGossipFollowsAMove(t *testing.T) {
 	_ = node.Close()
 	_, b = gossiping(t, n, moved, "a="+n.seed("a"))
 	second := n.seed("b")
-	eventually(t, "a sees b elsewhere", func() bool { addr, _ := a.Addr("b"); return addr == second })
+	wait.Until(t, "a sees b elsewhere", func() bool { addr, _ := a.Addr("b"); return addr == second })
 	if err := b.Leave(5 * time.Second); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a forgets b", func() bool { _, ok := a.Addr("b"); return !ok })
+	wait.Until(t, "a forgets b", func() bool { _, ok := a.Addr("b"); return !ok })
 }
 
 func TestGossipForgetsTheDead(t *testing.T) {
 	n := newNetwork(t)
 	_, a := gossiping(t, n, n.config("a"))
 	node, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
-	eventually(t, "a sees b", func() bool { return len(a.Members()) == 2 })
+	wait.Until(t, "a sees b", func() bool { return len(a.Members()) == 2 })
 	_ = b.Close()
 	_ = node.Close()
-	eventually(t, "a forgets b", func() bool { return len(a.Members()) == 1 })
+	wait.Until(t, "a forgets b", func() bool { return len(a.Members()) == 1 })
 }
 
 // Seeds that are not there are tried until they are.
@@ -119,10 +121,10 @@ func TestGossipRetriesSeeds(t *testing.T) {
 	addr := early.Addr().String()
 	_ = early.Close()
 	nodeA, a := gossiping(t, n, n.config("a"), "later="+addr, "a=127.0.0.1:1", "nonsense", "=", "x=")
-	eventually(t, "a knocks", func() bool { return nodeA.Stats().Streams == 0 && len(a.Members()) == 1 })
+	wait.Until(t, "a knocks", func() bool { return nodeA.Stats().Streams == 0 && len(a.Members()) == 1 })
 	later.Listen = addr
 	gossiping(t, n, later)
-	eventually(t, "a sees the late one", func() bool { got, _ := a.Addr("later"); return got == addr })
+	wait.Until(t, "a sees the late one", func() bool { got, _ := a.Addr("later"); return got == addr })
 }
 
 // A refused node gossips no more than it calls.
@@ -156,7 +158,7 @@ func TestGossipBesidesCut(t *testing.T) {
 	nodeA, a := gossiping(t, n, n.config("a"))
 	nodeA.CutRaft(true)
 	_, b := gossiping(t, n, n.config("b"), "a="+n.seed("a"))
-	eventually(t, "they see each other", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
+	wait.Until(t, "they see each other", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
 	if _, err := NewGossip(nodeA, GossipConfig{Name: "a", Advertise: "a:1"}); err == nil {
 		t.Error("a second gossip on one transport")
 	}

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // expired is a certificate's life that has ended.
@@ -116,7 +118,7 @@ func TestAcceptorRefuses(t *testing.T) {
 			if !errors.As(err, &refused) || !refused.Remote || !strings.Contains(refused.Message, test.says) {
 				t.Errorf("met %v, want a refusal that says %q", err, test.says)
 			}
-			eventually(t, "the refusal is counted", func() bool { return a.Stats().Refused > before })
+			wait.Until(t, "the refusal is counted", func() bool { return a.Stats().Refused > before })
 		})
 	}
 	if a.Stats().Accepts != 0 || a.Stats().Streams != 0 {
@@ -326,7 +328,7 @@ func TestRefusalReachesTheOtherSide(t *testing.T) {
 				t.Fatalf("%v", err)
 			}
 			if refuser == "a" { // the acceptor learns it too
-				eventually(t, "b logs the refusal", func() bool { return logs["b"].contains("refused by the peer") })
+				wait.Until(t, "b logs the refusal", func() bool { return logs["b"].contains("refused by the peer") })
 			}
 			if b.Stats().CallsServed != 0 {
 				t.Error("the call was served")
@@ -360,7 +362,7 @@ func TestRecheckClosesWhatIsRefusedNow(t *testing.T) {
 	if open := b.Stats().Streams; open != 0 {
 		t.Fatalf("%d streams after the peer was removed", open)
 	}
-	eventually(t, "the removed node is told", func() bool {
+	wait.Until(t, "the removed node is told", func() bool {
 		_, err := a.Call(within(t), "b", "echo", nil)
 		return err != nil && strings.Contains(err.Error(), "was removed")
 	})
@@ -393,7 +395,7 @@ func TestCloseEndsHandshakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	eventually(t, "the handshake began", func() bool { return a.handshakes.Taken() == 1 })
+	wait.Until(t, "the handshake began", func() bool { return a.handshakes.Taken() == 1 })
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}

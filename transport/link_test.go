@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // A peer that comes back is called again at once, at its new address, however stale the connection.
@@ -22,7 +24,7 @@ func TestRedialAfterRestart(t *testing.T) {
 		b.Handle("echo", echo)
 		// Right after a restart the old connection may look alive still, and then a call on it is
 		// answered "unknown" at worst; it never blocks the next.
-		eventually(t, "an answer", func() bool {
+		wait.Until(t, "an answer", func() bool {
 			answer, err := a.Call(within(t), "b", "echo", []byte("x"))
 			return err == nil && string(answer) == "x"
 		})
@@ -171,14 +173,14 @@ func TestGivenUpInTheQueue(t *testing.T) {
 	queued := func(n int) bool { link.mu.Lock(); defer link.mu.Unlock(); return len(link.queue) == n }
 	gate.Lock()
 	first := call(within(t), "stuck")
-	eventually(t, "the first is being written", func() bool {
+	wait.Until(t, "the first is being written", func() bool {
 		link.mu.Lock()
 		defer link.mu.Unlock()
 		return len(link.pending) == 1 && len(link.queue) == 0
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	second := call(ctx, "given up")
-	eventually(t, "the second waits", func() bool { return queued(1) })
+	wait.Until(t, "the second waits", func() bool { return queued(1) })
 	cancel()
 	if err := <-second; !errors.Is(err, context.Canceled) || !NeverRan(err) {
 		t.Errorf("the second: %v", err)
@@ -272,7 +274,7 @@ func TestBadFramesEndTheConnection(t *testing.T) {
 				_ = s.Close()
 			}
 			<-w.ended
-			eventually(t, "the connection is closed", func() bool { return nodes[1].Stats().Streams == 0 })
+			wait.Until(t, "the connection is closed", func() bool { return nodes[1].Stats().Streams == 0 })
 			_ = s.Close()
 		})
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 func TestRaftStreams(t *testing.T) {
@@ -170,7 +172,7 @@ func TestRaftOverTransport(t *testing.T) {
 	// commit has a leader other than not commit an entry and returns that leader.
 	commit := func(not *raftNode) (leader *raftNode) {
 		t.Helper()
-		eventually(t, "a leader commits", func() bool {
+		wait.Until(t, "a leader commits", func() bool {
 			for i := range nodes {
 				if node := &nodes[i]; node != not && node.State() == raft.Leader && node.Apply([]byte("x"), time.Second).Error() == nil {
 					leader = node
@@ -184,9 +186,9 @@ func TestRaftOverTransport(t *testing.T) {
 	first := commit(nil)
 	first.transport.CutRaft(true)
 	second := commit(first)
-	eventually(t, "the cut leader steps down", func() bool { return first.State() != raft.Leader })
+	wait.Until(t, "the cut leader steps down", func() bool { return first.State() != raft.Leader })
 	first.transport.CutRaft(false)
-	eventually(t, "the node that was cut catches up", func() bool {
+	wait.Until(t, "the node that was cut catches up", func() bool {
 		return first.AppliedIndex() >= second.AppliedIndex()
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // After Renew every peer sees the new certificate, whoever opened the stream, and calls go on.
@@ -23,7 +25,7 @@ func TestRenew(t *testing.T) {
 	talk := func() (byA, byB [32]byte) {
 		t.Helper()
 		for from, to := range map[*Transport]string{a: "b", b: "a"} {
-			eventually(t, "an answer", func() bool { _, err := from.Call(within(t), to, "echo", nil); return err == nil })
+			wait.Until(t, "an answer", func() bool { _, err := from.Call(within(t), to, "echo", nil); return err == nil })
 		}
 		for len(seen["a"]) > 0 {
 			byA = <-seen["a"]
@@ -96,7 +98,7 @@ func TestUnbelieved(t *testing.T) {
 	}
 	a, b := nodes[0], nodes[1]
 	talk := func(from *Transport, to string) {
-		eventually(t, "an answer", func() bool { _, err := from.Call(within(t), to, "echo", nil); return err == nil })
+		wait.Until(t, "an answer", func() bool { _, err := from.Call(within(t), to, "echo", nil); return err == nil })
 	}
 	talk(a, "b")
 	talk(b, "a")
@@ -106,7 +108,7 @@ func TestUnbelieved(t *testing.T) {
 		t.Errorf("before: %q", got)
 	}
 	b.Renew(nodeCert(t, next, "b", Validity{}), pool(n.ca, next))
-	eventually(t, "b is believed", func() bool { talk(a, "b"); return left() == "c d" })
+	wait.Until(t, "b is believed", func() bool { talk(a, "b"); return left() == "c d" })
 	if got := a.Untrusted(n.ca.Pool(), []string{"b", "c"}); len(got) != 1 || got[0] != "b" {
 		t.Errorf("by the old one: %q", got)
 	}

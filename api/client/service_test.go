@@ -2,10 +2,13 @@ package client_test
 
 import (
 	"context"
+	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/client"
@@ -150,8 +153,12 @@ func TestMalformedChangesNothing(t *testing.T) {
 		}
 		q.SetBasicAuth(cluster.Root.AccessKeyID, cluster.Root.Secret)
 		r, err := http.DefaultClient.Do(q)
+		closed := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+		if closed && len(body) > 1<<20 {
+			continue // The door closed the connection while ten megabytes were still being sent.
+		}
 		if err != nil {
-			continue // the connection was closed while ten megabytes were being sent
+			t.Fatalf("%.40q: %v", body, err)
 		}
 		r.Body.Close()
 		if r.StatusCode < 400 || r.StatusCode > 499 || r.Header.Get(wire.HeaderRequestID) == "" {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // stream is a writer that fails as a test says.
@@ -64,9 +65,9 @@ func TestStreamThatHangs(t *testing.T) {
 	must(t, err)
 	l := openLog(t, newWriterSink("stdout:", w), newWriterSink("quick", &stream{take: -1}))
 	hangs := func() bool { st := l.Stats().Sinks[0]; return errors.Is(st.LastError, audit.ErrHung) }
-	waitFor(t, "the pipe is full and its sink hangs", func() bool { must(t, l.Append(call())); return hangs() })
+	wait.Until(t, "the pipe is full and its sink hangs", func() bool { must(t, l.Append(call())); return hangs() })
 	go io.Copy(io.Discard, r)
-	waitFor(t, "the sink takes records again", func() bool { must(t, l.Append(call())); return l.Stats().Sinks[0].Healthy })
+	wait.Until(t, "the sink takes records again", func() bool { must(t, l.Append(call())); return l.Stats().Sinks[0].Healthy })
 	must(t, l.Close())
 }
 

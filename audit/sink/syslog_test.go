@@ -24,21 +24,13 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/verify"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 func must(t testing.TB, errs ...error) {
 	t.Helper()
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func waitFor(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !cond(); <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited in vain until %s", what)
-		}
 	}
 }
 
@@ -201,14 +193,14 @@ func (s *syslogd) got() []string {
 // wait waits for n messages and returns them.
 func (s *syslogd) wait(n int) []string {
 	s.t.Helper()
-	waitFor(s.t, fmt.Sprintf("%d messages have arrived", n), func() bool { return len(s.got()) >= n })
+	wait.Until(s.t, fmt.Sprintf("%d messages have arrived", n), func() bool { return len(s.got()) >= n })
 	return s.got()
 }
 
 // each does something with every connection that there was, and waits for the first.
 func (s *syslogd) each(do func(net.Conn)) {
 	s.t.Helper()
-	waitFor(s.t, "there is a connection", func() bool {
+	wait.Until(s.t, "there is a connection", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, c := range s.conns {
@@ -316,7 +308,7 @@ func TestSyslogCollectorGoes(t *testing.T) {
 			}
 			d.wait(c.before)
 			d.each(c.end)
-			waitFor(t, "the end is seen", func() bool { _, ended := s.conn.hasEnded(); return ended })
+			wait.Until(t, "the end is seen", func() bool { _, ended := s.conn.hasEnded(); return ended })
 			err := write(s, aLine)
 			if (err != nil) != c.loud {
 				t.Fatalf("the next write: %v", err)
@@ -405,7 +397,7 @@ func TestSyslogCertificates(t *testing.T) {
 			d := listen(t, "tcp", "127.0.0.1:0", c.server)
 			s := openSyslog(t, SyslogTLS, d.addr, SyslogOptions{TLS: c.client})
 			var err error
-			waitFor(t, "a write is refused", func() bool { // TLS 1.3 tells a client late that its certificate is not taken
+			wait.Until(t, "a write is refused", func() bool { // TLS 1.3 tells a client late that its certificate is not taken
 				err = write(s, aLine)
 				return err != nil
 			})
@@ -436,7 +428,7 @@ func TestSyslogCollectorThatTakesNothing(t *testing.T) {
 	clock := &steady{now: time.Now()}
 	s := openSyslog(t, SyslogTCP, l.Addr().String(), SyslogOptions{Now: clock.read})
 	failures := 0
-	waitFor(t, "it waits as long as it may", func() bool {
+	wait.Until(t, "it waits as long as it may", func() bool {
 		if s.conn != nil {
 			<-s.conn.ended
 		}
@@ -468,7 +460,7 @@ func TestSyslogDatagrams(t *testing.T) {
 		t.Errorf("of the refused batch something was sent: %d messages", len(got))
 	}
 	d.close()
-	waitFor(t, "the kernel tells that nobody listens", func() bool { return write(s, aLine) != nil })
+	wait.Until(t, "the kernel tells that nobody listens", func() bool { return write(s, aLine) != nil })
 }
 
 // Whatever a caller asks for, its record fits into a datagram: none can stop a node that requires this sink.
@@ -502,20 +494,20 @@ func TestSyslogTrailVerifies(t *testing.T) {
 	append3()
 	d.wait(4) // with AuditStarted
 	messages := d.got()
-	waitFor(t, "nothing is being written", func() bool { return l.Stats().Sinks[1].Queue == 0 })
+	wait.Until(t, "nothing is being written", func() bool { return l.Stats().Sinks[1].Queue == 0 })
 	d.close()
 	<-sink.conn.ended // what is written before the end is seen is lost, and nobody can know
 	healthy := func() bool { return l.Stats().Sinks[1].Healthy }
-	waitFor(t, "the sink misses records", func() bool { append3(); return !healthy() })
+	wait.Until(t, "the sink misses records", func() bool { append3(); return !healthy() })
 	d = listen(t, "tcp", d.addr, nil)
-	waitFor(t, "the sink takes records again", func() bool { append3(); return healthy() })
+	wait.Until(t, "the sink takes records again", func() bool { append3(); return healthy() })
 	append3()
 	must(t, l.Close())
 	stopped := func() bool {
 		got := d.got()
 		return len(got) > 0 && strings.Contains(got[len(got)-1], " AuditStopped - ")
 	}
-	waitFor(t, "the collector has the end", stopped)
+	wait.Until(t, "the collector has the end", stopped)
 
 	var lines strings.Builder
 	for _, m := range append(messages, d.got()...) {

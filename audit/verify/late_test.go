@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/audit"
 	"github.com/lockstep-kms/lockstep/audit/verify"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 	"github.com/lockstep-kms/lockstep/kms"
 )
 
@@ -28,15 +29,6 @@ func late(t *testing.T, path string) (s audit.Sink, arrive func()) {
 		t.Fatal(err)
 	}
 	return s, func() { close(hang) }
-}
-
-func waitFor(t *testing.T, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !done(); <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it does not come to that")
-		}
-	}
 }
 
 // A file that cannot be opened at the start counts as a sink that fails. When it comes it is told what it lacks, and neither its trail nor
@@ -104,7 +96,7 @@ func TestSinksThatComeLate(t *testing.T) {
 				t.Error("the log knows what the late one has")
 			}
 			arrive()
-			waitFor(t, func() bool { return l.Healthy() == nil && l.Stats().Sinks[0].Healthy })
+			wait.Until(t, "the log to get there", func() bool { return l.Healthy() == nil && l.Stats().Sinks[0].Healthy })
 			if _, all := l.Found(); !all || n.foundSeq() < n.head.Seq {
 				t.Errorf("the files had records up to %d, and %d was signed", n.foundSeq(), n.head.Seq)
 			}
@@ -142,7 +134,7 @@ func TestLateSinkFailsFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	close(hang)
-	waitFor(t, func() bool { return l.Healthy() == nil })
+	wait.Until(t, "the log to get there", func() bool { return l.Healthy() == nil })
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}

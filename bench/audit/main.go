@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 const body = `{"plaintext":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=","encryption_context":{"purpose":"bench"}}`
@@ -72,7 +73,7 @@ func run(ctx context.Context, dir string, rounds, basePort int, compression bool
 	if rounds < 1 {
 		return errors.New("-rounds must be at least 1")
 	}
-	if err := lab.Build(ctx, dir, "bench/load", "cmd/lockstep"); err != nil {
+	if err := launch.Build(ctx, dir, "bench/load", "cmd/lockstep"); err != nil {
 		return err
 	}
 	fsync, err := lab.Fsync(dir, 200)

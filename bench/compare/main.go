@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // plaintext is 32 bytes in base64, and body the request that every target gets.
@@ -70,14 +71,14 @@ func run(ctx context.Context, dir string, o options) error {
 	if o.envFile == "" {
 		programs = append(programs, "cmd/lockstep")
 	}
-	if err := lab.Build(ctx, dir, programs...); err != nil {
+	if err := launch.Build(ctx, dir, programs...); err != nil {
 		return err
 	}
 	floor, address, err := lab.StartListener(ctx, filepath.Join(dir, "floor"))
 	if err != nil {
 		return err
 	}
-	defer floor.Stop()
+	defer lab.Stop(floor)
 	cluster, err := openCluster(ctx, dir, o)
 	if err != nil {
 		return err

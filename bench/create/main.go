@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // options are the command's flags.
@@ -61,7 +62,7 @@ func run(ctx context.Context, dir string, o options) error {
 	if err != nil {
 		return err
 	}
-	if err := lab.Build(ctx, dir, "bench/raft", "cmd/lockstep"); err != nil {
+	if err := launch.Build(ctx, dir, "bench/raft", "cmd/lockstep"); err != nil {
 		return err
 	}
 	cluster, err := lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: o.basePort})

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 const callLimit = 10 * time.Second
@@ -35,9 +37,9 @@ type Cluster struct {
 
 	env      map[string]string
 	envFile  string
-	dev      *Process   // nil when another process runs the cluster
-	servers  []*Process // the nodes after LoseDisks or Move
-	hosts    []Host     // of the nodes after Move
+	dev      *launch.Process   // nil when another process runs the cluster
+	servers  []*launch.Process // the nodes after LoseDisks or Move
+	hosts    []Host            // of the nodes after Move
 	client   http.Client
 	program  string // lockstep
 	kept     string // the data folder
@@ -67,11 +69,11 @@ func StartDev(ctx context.Context, o DevOptions) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.dev, err = startWith(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas))
+	c.dev, err = launch.Start(command(ctx, o.Env, c.program, "dev", "--base-port", strconv.Itoa(o.BasePort), "--data", o.Kept, "--env-file", c.envFile, "--nodes", strconv.Itoa(o.Nodes), "--replicas", strconv.Itoa(o.Replicas)))
 	if err != nil {
 		return nil, err
 	}
-	err = c.dev.Await(ctx, func() bool {
+	err = c.dev.Await(ctx, startLimit, func() bool {
 		_, err := os.Stat(c.envFile)
 		return err == nil
 	})
@@ -90,13 +92,13 @@ func (c *Cluster) Serve(ctx context.Context, settings ...string) error {
 	if len(c.Nodes) != 1 || c.dev == nil {
 		return errors.New("only a cluster of one node that was started here is started again")
 	}
-	c.dev.Stop()
+	Stop(c.dev)
 	var err error
-	if c.dev, err = startWith(ctx, settings, c.program, "server", "--config", filepath.Join(c.kept, "node-0", "config.yaml")); err != nil {
+	if c.dev, err = launch.Start(command(ctx, settings, c.program, "server", "--config", filepath.Join(c.kept, "node-0", "config.yaml"))); err != nil {
 		return err
 	}
 	c.Nodes[0].PID = c.dev.PID()
-	err = c.dev.Await(ctx, func() bool { return c.Command(ctx, "operator", "unseal") == nil })
+	err = c.dev.Await(ctx, startLimit, func() bool { return c.Command(ctx, "operator", "unseal") == nil })
 	if err != nil {
 		return err
 	}
@@ -105,20 +107,20 @@ func (c *Cluster) Serve(ctx context.Context, settings ...string) error {
 
 // LoseDisks ends a cluster that StartDev started, and starts its nodes again with empty data directories. It returns once one of them leads.
 func (c *Cluster) LoseDisks(ctx context.Context) error {
-	c.dev.Stop()
+	Stop(c.dev)
 	c.dev = nil
 	for i := range c.Nodes {
 		dir := filepath.Join(c.kept, fmt.Sprint("node-", i))
 		if err := os.RemoveAll(filepath.Join(dir, "data")); err != nil {
 			return err
 		}
-		p, err := Start(ctx, c.program, "server", "--log-level", "error", "--config", filepath.Join(dir, "config.yaml"))
+		p, err := launch.Start(command(ctx, nil, c.program, "server", "--log-level", "error", "--config", filepath.Join(dir, "config.yaml")))
 		if err != nil {
 			return err
 		}
 		c.servers, c.Nodes[i].PID = append(c.servers, p), p.PID()
 	}
-	return c.servers[0].Await(ctx, func() bool {
+	return c.servers[0].Await(ctx, startLimit, func() bool {
 		return slices.ContainsFunc(c.Nodes, func(n Node) bool {
 			h, err := c.Health(ctx, n)
 			return err == nil && h.Leader
@@ -181,10 +183,10 @@ func parseEnv(text string) map[string]string {
 // Close stops the cluster if StartDev started it.
 func (c *Cluster) Close() {
 	for _, p := range slices.Backward(c.servers) { // voters last: a node that stops still has something to write
-		p.Stop()
+		Stop(p)
 	}
 	if c.dev != nil {
-		c.dev.Stop()
+		Stop(c.dev)
 	}
 }
 

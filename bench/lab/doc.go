@@ -4,5 +4,3 @@
 // It promises that what it started has ended when Close returns, and that a failed request is counted, never dropped. The invariant that
 // matters most: nothing here makes a measured server look faster; a latency runs from the first byte sent to the last byte of the answer.
 package lab
-
-const module = "github.com/lockstep-kms/lockstep"

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // Host is a place with a network of its own.
@@ -23,7 +25,7 @@ type Host struct {
 // Move stops a cluster that StartDev started, and starts each node again on a host. The nodes reach each other by the hosts' addresses. A node's
 // API stays on the loopback of its host, where Call finds it; Command and Load do not.
 func (c *Cluster) Move(ctx context.Context, hosts []Host) error {
-	c.dev.Stop()
+	Stop(c.dev)
 	c.dev, c.hosts = nil, hosts
 	c.client.Transport = &http.Transport{DialContext: c.dialOnHost(slices.Clone(c.Nodes))}
 	var moves []string
@@ -71,22 +73,22 @@ func (c *Cluster) startOnHost(ctx context.Context, i int) error {
 		return err
 	}
 	defer log.Close()
-	p, err := startBy(ctx, func(cmd *exec.Cmd) error {
-		cmd.Stderr = log
-		return c.hosts[i].Start(cmd)
-	}, c.program, "server", "--config", c.config(i))
-	if err == nil {
-		c.servers, c.Nodes[i].PID = append(c.servers, p), p.PID()
+	cmd := command(ctx, nil, c.program, "server", "--config", c.config(i))
+	cmd.Stderr = log
+	if err := c.hosts[i].Start(cmd); err != nil {
+		return err
 	}
-	return err
+	p := launch.Watch(cmd)
+	c.servers, c.Nodes[i].PID = append(c.servers, p), p.PID()
+	return nil
 }
 
 // unseal gives shares to a node on a host until it serves.
 func (c *Cluster) unseal(ctx context.Context, i int) error {
 	n := c.Nodes[i]
-	p := c.servers[slices.IndexFunc(c.servers, func(p *Process) bool { return p.PID() == n.PID })]
+	p := c.servers[slices.IndexFunc(c.servers, func(p *launch.Process) bool { return p.PID() == n.PID })]
 	var last error
-	err := p.Await(ctx, func() bool {
+	err := p.Await(ctx, startLimit, func() bool {
 		var h Health
 		if h, last = c.Health(ctx, n); h.Sealed && h.Initialized {
 			for _, share := range c.Shares() {

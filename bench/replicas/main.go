@@ -22,6 +22,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
 	"github.com/lockstep-kms/lockstep/integration/netns"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 const (
@@ -36,7 +37,7 @@ func main() {
 	port := flag.Int("base-port", 28000, "API port of the first node")
 	flag.Parse()
 	lab.Main("replicas", "", func(ctx context.Context, dir string) error {
-		if err := lab.Build(ctx, dir, "cmd/lockstep"); err != nil {
+		if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 			return err
 		}
 		fmt.Println(lab.Environment())

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // options are the command's flags.
@@ -41,7 +42,7 @@ func main() {
 
 // run builds, starts, measures and prints. What it started has ended when it returns.
 func run(ctx context.Context, dir string, o options) error {
-	if err := lab.Build(ctx, dir, "cmd/lockstep"); err != nil {
+	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
 	}
 	c, err := lab.StartDev(ctx, lab.DevOptions{Dir: dir, BasePort: o.basePort})

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/lockstep-kms/lockstep/bench/lab"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // options are the command's flags.
@@ -47,7 +48,7 @@ func main() {
 
 // run builds, starts, measures and prints. What it started has ended when it returns.
 func run(ctx context.Context, dir string, o options) error {
-	if err := lab.Build(ctx, dir, "cmd/lockstep"); err != nil {
+	if err := launch.Build(ctx, dir, "cmd/lockstep"); err != nil {
 		return err
 	}
 	fmt.Printf("%s, settling %v\n", lab.Environment(), o.settle)

@@ -1,5 +1,5 @@
 // Package testcluster starts real clusters for tests: nodes inside the test process, made by server.New
-// with seams for faults, or processes of the binary that can be killed. Nothing is wired twice: both
+// with hooks for faults, or processes of the binary that can be killed. Nothing is wired twice: both
 // kinds run the same server from the same configuration.
 package testcluster
 
@@ -22,7 +22,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/client"
 	"github.com/lockstep-kms/lockstep/internal/testutil/freeport"
-	"github.com/lockstep-kms/lockstep/internal/testutil/released"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/cluster"
@@ -41,7 +41,7 @@ type Options struct {
 	TLS       bool     // the API is served over TLS, with the nodes' certificates
 	Env       []string // added to the environment of processes, NAME=value
 	Config    func(i int, c *server.Config)
-	Seams     func(i int, s *server.TestHooks) // inside the test process only
+	Hooks     func(i int, s *server.TestHooks) // inside the test process only
 }
 
 // Cluster is a running cluster.
@@ -76,7 +76,7 @@ type Node struct {
 	cancel context.CancelFunc // guarded by mu; nil when not running
 	done   chan struct{}      // guarded by mu; closed when the node ended
 	err    error              // how it ended; valid once done is closed
-	cmd    *exec.Cmd          // guarded by mu; of a process
+	child  *launch.Process    // guarded by mu; of a process
 	renew  func()             // guarded by mu; nil when not running
 }
 
@@ -164,6 +164,9 @@ func (n *Node) configure() {
 	}
 	if n.c.o.TLS {
 		cfg["api-tls-cert-file"], cfg["api-tls-key-file"] = n.file("node.pem"), n.file("node-key.pem")
+	}
+	if lean := os.Getenv(launch.LeanHTTP); lean != "" {
+		cfg["lean-http"] = lean
 	}
 	c, err := server.LoadConfig("", func(string) (string, bool) { return "", false }, cfg)
 	must(n.c.TB, err)
@@ -254,11 +257,11 @@ func (n *Node) TryStart() error {
 
 // startInside needs mu.
 func (n *Node) startInside(log *os.File) error {
-	seams := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer), Timing: FastTiming}
-	if n.c.o.Seams != nil {
-		n.c.o.Seams(n.i, &seams)
+	hooks := server.TestHooks{Version: "test", Logger: newTestLogger(log), Dial: n.c.Net.DialFrom(n.peer), Timing: FastTiming}
+	if n.c.o.Hooks != nil {
+		n.c.o.Hooks(n.i, &hooks)
 	}
-	s, err := server.New(n.Config, seams)
+	s, err := server.New(n.Config, hooks)
 	if err != nil {
 		log.Close()
 		return err
@@ -288,32 +291,23 @@ func (n *Node) startProcess(log *os.File) error {
 	}
 	cmd := exec.Command(binary, "server", "--config", n.file("config.yaml"))
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(cleanEnvironment(), n.c.o.Env...)
-	if err := cmd.Start(); err != nil {
+	cmd.Env = append(launch.Environ(), n.c.o.Env...)
+	child, err := launch.Start(cmd)
+	if err != nil {
 		return err
 	}
 	done := make(chan struct{})
-	n.cmd, n.done = cmd, done
-	n.cancel = func() { cmd.Process.Signal(os.Interrupt) }
-	n.renew = func() { cmd.Process.Signal(syscall.SIGHUP) }
-	go func() { n.ended(cmd.Wait(), done) }()
+	n.child, n.done = child, done
+	n.cancel = func() { child.Signal(os.Interrupt) }
+	n.renew = func() { child.Signal(syscall.SIGHUP) }
+	go func() { n.ended(child.Wait(), done) }()
 	return nil
-}
-
-func cleanEnvironment() []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "LOCKSTEP_") {
-			env = append(env, kv)
-		}
-	}
-	return env
 }
 
 func (n *Node) ended(err error, done chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.err, n.cancel, n.cmd, n.renew = err, nil, nil, nil
+	n.err, n.cancel, n.child, n.renew = err, nil, nil, nil
 	close(done)
 }
 
@@ -334,12 +328,12 @@ func (n *Node) Stop() error {
 // Kill ends a process with SIGKILL and waits until it is gone.
 func (n *Node) Kill() {
 	n.mu.Lock()
-	cmd, done := n.cmd, n.done
+	child, done := n.child, n.done
 	n.mu.Unlock()
-	if cmd == nil {
+	if child == nil {
 		n.c.TB.Fatalf("%s is not a running process", n.Name)
 	}
-	cmd.Process.Kill()
+	child.Kill()
 	<-done
 }
 
@@ -364,10 +358,10 @@ func (n *Node) Renew() {
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.cmd == nil {
+	if n.child == nil {
 		return 0
 	}
-	return n.cmd.Process.Pid
+	return n.child.PID()
 }
 
 // Running reports whether the node runs.
@@ -397,8 +391,8 @@ func (c *Cluster) Kill() {
 	var dying []chan struct{}
 	for _, n := range c.Nodes {
 		n.mu.Lock()
-		if n.cmd != nil {
-			n.cmd.Process.Kill()
+		if n.child != nil {
+			n.child.Signal(os.Kill)
 			dying = append(dying, n.done)
 		}
 		n.mu.Unlock()
@@ -569,11 +563,7 @@ func Binary(tb testing.TB) string {
 			return
 		}
 		binary.path = filepath.Join(dir, "lockstep")
-		cmd := exec.Command("go", "build", "-ldflags=-w", "-o", binary.path, "./cmd/lockstep") // -w halves the link.
-		cmd.Dir = released.Source(tb)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			binary.err = fmt.Errorf("building the binary: %w\n%s", err, out)
-		}
+		binary.err = launch.Build(context.Background(), dir, "cmd/lockstep")
 	})
 	must(tb, binary.err)
 	return binary.path

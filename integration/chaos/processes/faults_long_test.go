@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/chaos"
 	"github.com/lockstep-kms/lockstep/integration/netns"
 	"github.com/lockstep-kms/lockstep/internal/platform"
+	"github.com/lockstep-kms/lockstep/internal/testutil/wait"
 )
 
 // TestMain also plays a node that does nothing, so that a test sees the fault alone.
@@ -46,15 +47,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for limit := time.Now().Add(30 * time.Second); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatal("not in time: ", what)
-		}
-	}
-}
-
 // idle returns a world, and its first machine with a node that does nothing.
 func idle(t *testing.T, machines int) (*World, *machine) {
 	t.Parallel()
@@ -69,7 +61,7 @@ func idle(t *testing.T, machines int) (*World, *machine) {
 
 func awaitDown(t *testing.T, m *machine) (why string) {
 	t.Helper()
-	eventually(t, "the node is down", func() (down bool) { down, why = m.Down(); return down })
+	wait.Until(t, "the node is down", func() (down bool) { down, why = m.Down(); return down })
 	return why
 }
 
@@ -109,7 +101,7 @@ func TestEndingsLoseWhatTheyShould(t *testing.T) {
 			}
 		}
 		must(t, errors.Join(f.Close(), m.Freeze(true)))
-		eventually(t, "the node is frozen", func() bool { return state(m.node.Pid) == "T" })
+		wait.Until(t, "the node is frozen", func() bool { return state(m.node.Pid) == "T" })
 		must(t, m.End(how))
 		why := awaitDown(t, m)
 		content, err := os.ReadFile(path)
@@ -161,15 +153,15 @@ func TestDisksHoldWritesUp(t *testing.T) {
 	must(t, m.Disk(chaos.DiskHangs))
 	cmd := writer(m)
 	must(t, cmd.Start())
-	eventually(t, "the write waits", func() bool { return waitsForThaw(cmd) && written() == 0 })
+	wait.Until(t, "the write waits", func() bool { return waitsForThaw(cmd) && written() == 0 })
 	must(t, errors.Join(m.Disk(chaos.DiskSlow), cmd.Wait()))
 	if written() == 0 {
 		t.Error("the image lacks the write")
 	}
-	eventually(t, "a write is slow", func() (waits bool) {
+	wait.Until(t, "a write is slow", func() (waits bool) {
 		cmd := writer(m)
 		must(t, cmd.Start())
-		eventually(t, "the write waits or ends", func() bool { waits = waitsForThaw(cmd); return waits || state(cmd.Process.Pid) == "Z" })
+		wait.Until(t, "the write waits or ends", func() bool { waits = waitsForThaw(cmd); return waits || state(cmd.Process.Pid) == "Z" })
 		must(t, cmd.Wait())
 		return waits
 	})
@@ -188,9 +180,9 @@ func TestCutSparesUsers(t *testing.T) {
 		conn, err := dial(ctx, addr)
 		return err == nil && conn.Close() == nil
 	}
-	eventually(t, "a node connects", func() bool { return reaches(w.machines[1].host.Dial) })
+	wait.Until(t, "a node connects", func() bool { return reaches(w.machines[1].host.Dial) })
 	must(t, w.Link(1, 0, chaos.Link{Cut: true}))
-	eventually(t, "a user connects", func() bool { return reaches(w.Dial) })
+	wait.Until(t, "a user connects", func() bool { return reaches(w.Dial) })
 	if reaches(w.machines[1].host.Dial) {
 		t.Error("a node connects through the cut")
 	}
@@ -202,7 +194,7 @@ func TestKilledRunLeavesNothing(t *testing.T) {
 	if os.Getenv(victim) != "" {
 		cmd := writer(m)
 		must(t, errors.Join(m.Disk(chaos.DiskHangs), m.host.Start(cmd), m.Freeze(true)))
-		eventually(t, "the write waits", func() bool { return waitsForThaw(cmd) })
+		wait.Until(t, "the write waits", func() bool { return waitsForThaw(cmd) })
 		fmt.Println(filepath.Dir(m.Dir()), m.node.Pid, cmd.Process.Pid)
 		must(t, syscall.Kill(-os.Getpid(), syscall.SIGKILL)) // its whole group, as Ctrl-C does
 	}
@@ -214,7 +206,7 @@ func TestKilledRunLeavesNothing(t *testing.T) {
 	if _, err := fmt.Sscan(string(said), &dir, &node, &stuck); err != nil {
 		t.Fatalf("%v: %s", err, said)
 	}
-	eventually(t, "processes, files and loop devices are gone", func() bool {
+	wait.Until(t, "processes, files and loop devices are gone", func() bool {
 		loops, err := exec.Command("losetup", "--list").Output()
 		must(t, err)
 		_, err = os.Stat(dir)

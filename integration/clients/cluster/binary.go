@@ -1,16 +1,16 @@
 package cluster
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-)
 
-const product = "module github.com/lockstep-kms/lockstep\n"
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
+)
 
 var built struct {
 	once sync.Once
@@ -27,20 +27,11 @@ func binary() (string, error) {
 			built.path, built.err = filepath.Abs(built.path)
 			return
 		}
-		root, err := repositoryRoot()
-		if err != nil {
-			built.err = err
-			return
-		}
 		if built.dir, built.err = os.MkdirTemp("", "lockstep-binary-"); built.err != nil {
 			return
 		}
 		built.path = filepath.Join(built.dir, "lockstep")
-		cmd := exec.Command("go", "build", "-mod=readonly", "-o", built.path, "./cmd/lockstep")
-		cmd.Dir, cmd.Env = root, append(os.Environ(), "GOWORK=off")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			built.err = fmt.Errorf("building the product's binary: %w\n%s", err, out)
-		}
+		built.err = launch.Build(context.Background(), built.dir, "cmd/lockstep")
 	})
 	return built.path, built.err
 }
@@ -51,21 +42,6 @@ func removeBinary() {
 	}
 }
 
-// repositoryRoot is the nearest directory upwards whose go.mod is the product's.
-func repositoryRoot() (string, error) {
-	dir, err := os.Getwd()
-	for err == nil {
-		if raw, _ := os.ReadFile(filepath.Join(dir, "go.mod")); strings.HasPrefix(string(raw), product) {
-			return dir, nil
-		}
-		if dir == filepath.Dir(dir) {
-			return "", errors.New("the product's source tree is not above this directory; set LOCKSTEP_BINARY")
-		}
-		dir = filepath.Dir(dir)
-	}
-	return "", err
-}
-
 // run runs the product's binary to its end and returns what it printed.
 func run(env []string, stdin string, args ...string) (string, error) {
 	path, err := binary()
@@ -73,24 +49,13 @@ func run(env []string, stdin string, args ...string) (string, error) {
 		return "", err
 	}
 	cmd := exec.Command(path, args...)
-	cmd.Env, cmd.Stdin = append(cleanEnvironment(), env...), strings.NewReader(stdin)
+	cmd.Env, cmd.Stdin = append(launch.Environ(), env...), strings.NewReader(stdin)
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("lockstep %s: %w: %s", strings.Join(args[:2], " "), err, strings.TrimSpace(stderr.String()))
 	}
 	return stdout.String(), nil
-}
-
-// cleanEnvironment is the environment without what the caller's shell says about another cluster.
-func cleanEnvironment() []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "LOCKSTEP_") && !strings.HasPrefix(kv, "AWS_") {
-			env = append(env, kv)
-		}
-	}
-	return env
 }
 
 func cut(kv string) (name, value string) {

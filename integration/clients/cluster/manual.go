@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
 // Manual follows a page of the documentation in a directory of its own.
@@ -23,7 +25,7 @@ type Manual struct {
 func (c *Cluster) Manual(tb testing.TB, page string) *Manual {
 	tb.Helper()
 	m := &Manual{Dir: tb.TempDir(), tb: tb, c: c}
-	root, err := repositoryRoot()
+	root, err := launch.Root()
 	m.check(err)
 	text, err := os.ReadFile(filepath.Join(root, "docs", page))
 	m.check(err)

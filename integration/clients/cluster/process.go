@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
 // patience is how long a condition may take to hold on a loaded machine. Nothing is asserted about the time it took.
@@ -35,10 +37,8 @@ func eventually(what string, condition func() error) error {
 // process is a child that ends with this process, however that ends: its life hangs on a pipe that only this process
 // holds open.
 type process struct {
-	cmd  *exec.Cmd
+	*launch.Process
 	pipe io.Closer
-	done chan struct{} // closed when it has ended
-	err  error         // how it ended; valid once done is closed
 }
 
 func spawn(output string, name string, args ...string) (*process, error) {
@@ -52,41 +52,29 @@ func spawn(output string, name string, args ...string) (*process, error) {
 		return nil, err
 	}
 	defer r.Close()
-	p := &process{cmd: exec.Command(name, args...), pipe: w, done: make(chan struct{})}
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.Env = r, log, log, cleanEnvironment()
-	if err := p.cmd.Start(); err != nil {
+	cmd := exec.Command(name, args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env = r, log, log, launch.Environ()
+	child, err := launch.Start(cmd)
+	if err != nil {
 		w.Close()
 		return nil, err
 	}
-	go func() {
-		p.err = p.cmd.Wait()
-		w.Close()
-		close(p.done)
-	}()
-	return p, nil
+	go func() { child.Wait(); w.Close() }()
+	return &process{child, w}, nil
 }
 
-// ended returns an error when the process has ended.
+// ended returns an error if the process has ended.
 func (p *process) ended() error {
-	select {
-	case <-p.done:
-		return fmt.Errorf("the process ended: %v", p.err)
-	default:
+	if p.Running() {
 		return nil
 	}
+	return fmt.Errorf("the process ended: %v", p.Wait())
 }
 
-// stop lets the process end in order.
+// stop lets the process shut down cleanly.
 func (p *process) stop() error {
 	p.pipe.Close()
-	select {
-	case <-p.done:
-		return p.err
-	case <-time.After(patience):
-		p.cmd.Process.Kill()
-		<-p.done
-		return errors.New("a process did not stop and was killed")
-	}
+	return p.WaitOrKill(patience)
 }
 
 // tail is the end of a log, for an error message.
@@ -330,10 +318,7 @@ func (s *servers) kill(n int) error {
 	if err := s.processes[n].ended(); err != nil {
 		return err
 	}
-	if err := s.processes[n].cmd.Process.Kill(); err != nil {
-		return err
-	}
-	<-s.processes[n].done
+	s.processes[n].Kill()
 	return nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
 // Script is Shell for a script that has to succeed.
@@ -32,7 +34,7 @@ func (c *Cluster) AwaitLeader(tb testing.TB, nodes ...int) {
 func (s *servers) formed(n int) error {
 	return eventually("a leader", func() error {
 		cmd := exec.Command(s.path, "operator", "status", "--addr", s.addrs[n], "-o", "json")
-		cmd.Env = append(cleanEnvironment(), s.env...)
+		cmd.Env = append(launch.Environ(), s.env...)
 		out, _ := cmd.Output() // it fails for a sealed node
 		if !strings.Contains(string(out), `"leader_name": "node-`) {
 			return errors.New(string(out))

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/clients/launch"
 )
 
 // Shell runs a script in which 'lockstep' is the product's command line, as the root of the operator account. It stops at the first
@@ -16,7 +18,7 @@ func (c *Cluster) Shell(tb testing.TB, script string, env ...string) (string, er
 		tb.Fatal(err)
 	}
 	cmd := exec.CommandContext(tb.Context(), "bash", "-eo", "pipefail", "-c", `lockstep() { "$0" "$@"; }; `+script, path)
-	cmd.Env = append(append(cleanEnvironment(), "LOCKSTEP_ADDR="+strings.Join(c.Nodes, ","), "LOCKSTEP_CACERT="+c.CAFile,
+	cmd.Env = append(append(launch.Environ(), "LOCKSTEP_ADDR="+strings.Join(c.Nodes, ","), "LOCKSTEP_CACERT="+c.CAFile,
 		"LOCKSTEP_ACCESS_KEY_ID="+c.AccessKeyID, "LOCKSTEP_SECRET_ACCESS_KEY="+c.SecretAccessKey, "no_proxy=*", "NO_PROXY=*"), env...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr

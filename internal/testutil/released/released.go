@@ -16,7 +16,6 @@
 package released
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -24,6 +23,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 )
 
 // Last is the number of the last release.
@@ -55,21 +56,14 @@ func HoldRelease(t *testing.T, release int, name string, now []string) {
 	}
 }
 
-// Source returns the top directory of the source, in which the test runs. Binaries do not know it when they are built with -trimpath.
+// Source returns the top directory of the source.
 func Source(tb testing.TB) string {
 	tb.Helper()
-	dir, err := os.Getwd()
-	for err == nil {
-		if _, missing := os.Stat(filepath.Join(dir, "go.mod")); missing == nil {
-			return dir
-		}
-		if filepath.Dir(dir) == dir {
-			err = errors.New("no go.mod is in the directory of the test or above it")
-		}
-		dir = filepath.Dir(dir)
+	dir, err := launch.Root()
+	if err != nil {
+		tb.Fatal(err)
 	}
-	tb.Fatal(err)
-	return ""
+	return dir
 }
 
 func lines(t *testing.T, path string) []string {
