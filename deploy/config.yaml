@@ -78,6 +78,9 @@ audit:
 # The console, at /ui/ of the API's address.
 #console: true
 
+# False serves every request with net/http alone, which takes more processor time.
+#lean_http: true
+
 # For clients of HashiCorp Vault and OpenBao, such as ":8400".
 #vault_listen: ""
 

@@ -1,6 +1,8 @@
 package seal
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"github.com/lockstep-kms/lockstep/internal/aead"
-	"github.com/lockstep-kms/lockstep/internal/mac"
 	"github.com/lockstep-kms/lockstep/internal/secret"
 )
 
@@ -242,7 +243,9 @@ func (b *Barrier) NameID(label string, parts ...string) (id [32]byte) {
 		message = binary.BigEndian.AppendUint32(message, uint32(len(s)))
 		message = append(message, s...)
 	}
-	mac.Sum(&id, b.now.index, message)
+	h := hmac.New(sha256.New, b.now.index)
+	h.Write(message)
+	h.Sum(id[:0])
 	return id
 }
 

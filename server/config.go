@@ -39,6 +39,7 @@ type Config struct {
 
 	ClientCertificates bool     `yaml:"client_certificates" help:"ask API clients for a certificate, which the trust anchors of an account can map to a role"`
 	Console            bool     `yaml:"console" help:"serve the console for browsers at /ui/"`
+	LeanHTTP           bool     `yaml:"lean_http" help:"serve simple requests by a faster parser than net/http"`
 	TrustedProxies     []string `yaml:"trusted_proxies" help:"addresses or CIDRs of proxies whose X-Forwarded-For says where a request comes from"`
 	IssuerHosts        []string `yaml:"issuer_hosts" help:"hosts, addresses and CIDRs where nodes may ask OpenID Connect issuers for their keys; when empty, everywhere except link-local addresses and the nodes' own ports"`
 
@@ -161,10 +162,10 @@ func defaultConfig() Config {
 		MetricsKeys: 50, LevelSoak: 24 * time.Hour,
 		Partition: "aws", OperatorAccountID: "000000000000", Regions: []string{"us-east-1"},
 		Audit:   AuditConfig{Durability: "write", Timeout: 2 * time.Second, Require: 1, MaxSize: 256 << 20, MaxAge: 24 * time.Hour, Compress: true},
-		Console: true,
-		Backup:  BackupConfig{Retain: 30 * 24 * time.Hour},
-		Log:     LogConfig{Level: "info", Format: "text"},
-		Limits:  LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000, MaxPlaintextBytes: 4096},
+		Console: true, LeanHTTP: true,
+		Backup: BackupConfig{Retain: 30 * 24 * time.Hour},
+		Log:    LogConfig{Level: "info", Format: "text"},
+		Limits: LimitsConfig{MaxBodyBytes: 1 << 20, MaxConcurrent: 1024, MaxKeysPerAccount: 100_000, MaxPlaintextBytes: 4096},
 		Raft: RaftConfig{HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond, CommitTimeout: 5 * time.Millisecond,
 			TrailingLogs: 200_000, TrailingBytes: 32 << 20, SnapshotThreshold: 50_000, SnapshotBytes: 8 << 20,
 			SnapshotInterval: 30 * time.Second, CheckpointInterval: time.Minute},

@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/lean"
 	"github.com/lockstep-kms/lockstep/api/vault"
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/kms"
@@ -147,6 +149,19 @@ func TestEveryDoorLogsWhyItFailed(t *testing.T) {
 			if len(lines) != 1 || lines[0]["level"] != tt.level.String() || lines[0]["request_id"] != id || !strings.Contains(lines[0]["cause"].(string), tt.cause) {
 				t.Errorf("%s, %s: request %s, log %v", name, what, id, lines)
 			}
+		}
+	}
+}
+
+// Every request passes the listener, so without api/lean's listener none reaches its parser.
+func TestLeanHTTPCanBeTurnedOff(t *testing.T) {
+	for value, want := range map[string]bool{"": true, "true": true, "false": false} {
+		env := func(name string) (string, bool) { return value, name == "LOCKSTEP_LEAN_HTTP" && value != "" }
+		cfg, _ := LoadConfig("", env, nil) // The error is about the settings that are left out.
+		s := &Server{node: &node{cfg: cfg}, http: &http.Server{}}
+		listener, _ := s.apiListener()
+		if _, got := listener.(*lean.Listener); got != want {
+			t.Errorf("LOCKSTEP_LEAN_HTTP=%s: the listener is %T", value, listener)
 		}
 	}
 }

@@ -13,43 +13,20 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync"
 	"time"
 
-	"github.com/gorilla/mux"
-
 	_ "golang.org/x/crypto/x509roots/fallback" // root certificates where the image has none
 
-	"github.com/lockstep-kms/lockstep/api/aws"
-	"github.com/lockstep-kms/lockstep/api/awskms"
-	"github.com/lockstep-kms/lockstep/api/awsquery"
-	"github.com/lockstep-kms/lockstep/api/console"
-	"github.com/lockstep-kms/lockstep/api/door"
-	"github.com/lockstep-kms/lockstep/api/rest"
 	"github.com/lockstep-kms/lockstep/api/status"
-	"github.com/lockstep-kms/lockstep/api/sys"
-	"github.com/lockstep-kms/lockstep/api/xks"
 	"github.com/lockstep-kms/lockstep/audit"
-	"github.com/lockstep-kms/lockstep/audit/index"
-	"github.com/lockstep-kms/lockstep/auth"
 	"github.com/lockstep-kms/lockstep/auth/limit"
-	"github.com/lockstep-kms/lockstep/auth/oidc"
-	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/internal/platform/socket"
 	"github.com/lockstep-kms/lockstep/internal/secret"
-	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/seal"
 	"github.com/lockstep-kms/lockstep/server/anchor"
 	"github.com/lockstep-kms/lockstep/server/autounseal"
-	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/cluster"
 	"github.com/lockstep-kms/lockstep/server/logs"
-	"github.com/lockstep-kms/lockstep/service"
-	"github.com/lockstep-kms/lockstep/service/catalog"
-	"github.com/lockstep-kms/lockstep/service/gate"
 	"github.com/lockstep-kms/lockstep/storage"
-	"github.com/lockstep-kms/lockstep/transport"
 )
 
 // Seams are what tests put in place of the outside world. The zero value is a real node.
@@ -135,29 +112,17 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	if err := s.openState(cfg, hooks); err != nil {
 		return nil, err
 	}
-	reach, err := n.issuers()
-	if err != nil {
-		return nil, err
-	}
 	unsealing, err := autounseal.Provider(cfg.AutoUnseal, cfg.Name, n.applicant)
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now
-	if hooks.Clock != nil {
-		now = hooks.Clock.Wall
-	}
 	watch := status.NewWatch(n.Health, n.metrics.Gather, time.Now)
 	s.openCollector()
-	svc := service.New(gate.Config{Watch: watch, Catalog: n.catalog, Node: gateNode{n.cluster}, Cluster: n, Authenticator: auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID, Certificates: cfg.ClientCertificates, Now: now}), Audit: auditLog, Trail: s.openTrail(cfg), Provider: unsealing,
-		ProviderAt: cfg.AutoUnseal, Collector: n.collector,
-		Backoff: limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}), OIDC: oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")}), LoopbackIssuers: cfg.Dev,
-		Quota:     limit.NewQuota(limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}),
-		Partition: cfg.Partition, Regions: cfg.Regions, NodeName: cfg.Name, MaxKeys: uint64(cfg.Limits.MaxKeysPerAccount), Observer: n.metrics, Logger: s.logs.Of("service")})
-	n.service = svc
-	n.Keeper = &backup.Keeper{FSM: n.fsm, Catalog: n.catalog, Propose: gateNode{n.cluster}.Propose, LogNow: n.cluster.LogNow, ClusterID: n.dir.ClusterID, Reach: n.cluster.Reach,
-		Name: cfg.Name, Version: n.version, Partition: cfg.Partition, AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("service")}
-	n.Keeper.Clock = n.cluster.Clock
+	svc, err := s.newService(hooks, auditLog, unsealing, watch)
+	if err != nil {
+		return nil, err
+	}
+	n.service, n.Keeper = svc, s.newKeeper()
 	s.keepPreviousStates()
 	s.openSponsor(cfg)
 	n.handlePeers() // whose calls are audited, and answered by the service
@@ -179,157 +144,10 @@ func New(cfg Config, hooks TestHooks) (_ *Server, err error) {
 	return s, nil
 }
 
-// openDir locks the data directory.
-func (s *Server) openDir(cfg Config) error {
-	dir, err := storage.Open(cfg.DataDir)
-	if err != nil {
-		return err
-	}
-	s.node.dir = dir
-	s.closeLater("data directory", dir.Close)
-	return nil
-}
-
-// openState opens what holds and moves records: state machine, catalog, transport,
-// replica, gossip.
-func (s *Server) openState(cfg Config, hooks TestHooks) error {
-	n, dir := s.node, s.node.dir
-	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm")})
-	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
-	n.catalog.KeysLost(func(err error) {
-		if errors.Is(err, catalog.ErrRestored) {
-			n.replaced()
-			return
-		}
-		n.log.Error("the cluster went on to keys that this node does not have", "error", err)
-		n.sealLocal(context.Background(), "the cluster, whose rekey was finished without this node")
-	})
-	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
-
-	peer := n.files.peer.Load()
-	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: hooks.Version, Level: hooks.Level,
-		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
-	var err error
-	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
-		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: hooks.Dial, Logger: s.logs.Of("transport")})
-	if err != nil {
-		return fmt.Errorf("peer_listen: %w", err)
-	}
-	s.closeLater("transport", n.transport.Close)
-	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
-		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
-		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, Soak: cfg.LevelSoak}
-	if hooks.Timing != nil {
-		hooks.Timing(&timing)
-	}
-	logOptions := hooks.Log
-	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
-	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
-		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
-	if err != nil {
-		return err
-	}
-	s.closeLater("replica", n.cluster.Close)
-	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
-	s.closeLater("unsealer", func() error { n.unsealer.Close(); return nil })
-	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: hooks.UnsealExpiry,
-		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
-	s.closeLater("relay", func() error { n.relay.Close(); return nil })
-	s.background("binding of the data directory", n.bindDirectory)
-	gossip, err := transport.NewGossip(n.transport, transport.GossipConfig{Name: cfg.Name, Advertise: cfg.PeerAddr,
-		Seeds: func() []string { return gossipSeeds(cfg) }, Logger: s.logs.Of("gossip")})
-	if err != nil {
-		return err
-	}
-	n.gossip = gossip
-	identity.Hint(gossip.Addr)
-	s.closeLater("gossip", gossip.Close)
-	return nil
-}
-
-// openTrail follows the audit file, if there is one, so that its records are found.
-func (s *Server) openTrail(cfg Config) gate.Trail {
-	if cfg.Audit.File == "" {
-		return nil
-	}
-	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit")})
-	s.closeLater("index of the audit trail", trail.Close)
-	return trail
-}
-
-// openAPI mounts the doors, the system door first: on a sealed node it answers what both know.
-func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
-	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
-	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes, Source: sourceOf(cfg.TrustedProxies),
-		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
-	router := d.Router()
-	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
-	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.mayScrape})
-	system.Mount(router)
-	if cfg.Console {
-		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
-	}
-	operations := mount(router, d, cfg, hooks.Version, svc, s.node.named)
-	s.node.gates = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
-	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
-
-	s.api = hooks.APIListener
-	if s.api == nil {
-		l, err := net.Listen("tcp", cfg.APIListen)
-		if err != nil {
-			return fmt.Errorf("api_listen: %w", err)
-		}
-		s.api = socket.Listener{Listener: l}
-	}
-	s.closeLater("API listener", func() error { return ignoreClosed(s.api.Close()) })
-	if err := s.openScrapes(cfg, scrapes); err != nil {
-		return err
-	}
-	if files := s.node.files.api.Load(); files != nil {
-		s.node.apiTLS.Store(apiTLS(files, cfg.ClientCertificates))
-		s.api = renewable{s.api, &s.node.apiTLS}
-	}
-	return s.openVault(cfg, d, svc)
-}
-
-// mount adds the doors for operations to a router.
-func mount(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service, named func(host string) bool) *rest.Door {
-	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
-	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
-	router.MatcherFunc(door.Path("/")).Handler(d.Methods(map[string]http.HandlerFunc{http.MethodPost: forAWS(awskms.New(edge), awsquery.New(edge, cfg.Regions))}))
-	operations.Mount(router) // after that one route: they are tried in turn
-	xks.New(xks.Config{Edge: edge, Regions: cfg.Regions, Version: version}).Mount(router)
-	return operations
-}
-
-// forAWS is POST /, where AWS's clients look for every service: AWS JSON names the operation in a header, the query
-// protocol in its form.
-func forAWS(kms, query http.Handler) http.HandlerFunc {
-	return func(w http.ResponseWriter, q *http.Request) {
-		if len(q.Header["X-Amz-Target"]) > 0 {
-			kms.ServeHTTP(w, q)
-			return
-		}
-		query.ServeHTTP(w, q)
-	}
-}
-
-// sourceOf returns what tells where a request comes from behind trusted proxies; nil when there are none.
-func sourceOf(proxies []string) func(peer string, forwarded []string) string {
-	if len(proxies) == 0 {
-		return nil
-	}
-	trusted := make([]netip.Prefix, len(proxies))
-	for i, p := range proxies {
-		trusted[i], _ = parseProxy(p) // validated
-	}
-	return func(peer string, forwarded []string) string { return limit.Source(peer, forwarded, trusted) }
-}
-
 // Run serves until ctx ends or the node has to stop, then closes everything.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 3)
-	api := door.Lean(s.api, s.http)
+	api, drain := s.apiListener()
 	go func() { served <- s.http.Serve(api) }()
 	if s.vault != nil {
 		go func() { served <- s.vaultHTTP.Serve(s.vault) }()
@@ -364,7 +182,7 @@ func (s *Server) Run(ctx context.Context) error {
 			h.Close()
 		}
 	}
-	api.Drain(grace)
+	drain(grace)
 	return errors.Join(err, s.close())
 }
 
@@ -442,39 +260,4 @@ func ignoreClosed(err error) error {
 		return nil
 	}
 	return err
-}
-
-func expectedPeers(cfg Config) []cluster.Peer {
-	peers := make([]cluster.Peer, 0, len(cfg.Peers))
-	for _, p := range cfg.Peers {
-		peers = append(peers, cluster.Peer{Name: p.Name, Addr: p.Addr})
-	}
-	return peers
-}
-
-func gossipSeeds(cfg Config) []string {
-	var seeds []string
-	for _, p := range cfg.Peers {
-		if p.Name != cfg.Name {
-			seeds = append(seeds, p.Name+"="+p.Addr)
-		}
-	}
-	return seeds
-}
-
-// bound returns the revocation bound that this node knows; a sealed node knows the default only.
-func (n *node) bound() time.Duration {
-	if v := n.catalog.View(); v != nil {
-		return v.RevocationBound()
-	}
-	return kms.DefaultRevocationBound
-}
-
-// longestBound returns the longest revocation bound that a lease may still have somewhere; a sealed
-// node cannot know.
-func (n *node) longestBound() time.Duration {
-	if v := n.catalog.View(); v != nil {
-		return v.LongestRevocationBound(min(v.LogTime(), n.cluster.Clock()))
-	}
-	return kms.MaxRevocationBound
 }

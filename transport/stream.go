@@ -11,8 +11,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/lockstep-kms/lockstep/internal/platform/socket"
 )
 
 // stream is a connection whose TLS, certificate name and hello have been checked on both sides.
@@ -97,7 +95,7 @@ func (t *Transport) accept(raw net.Conn) (*stream, error) {
 		return nil, err
 	}
 	shown := t.shown.Load()
-	conn := tls.Server(socket.Quiet(raw), shown.server)
+	conn := tls.Server(raw, shown.server)
 	if err := conn.HandshakeContext(t.ctx); err != nil {
 		if conn.ConnectionState().Version == 0 && hungUp(err) {
 			return nil, errProbe
@@ -174,7 +172,7 @@ func (t *Transport) greet(ctx context.Context, raw net.Conn, addr string, conf *
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
-	conn := tls.Client(socket.Quiet(raw), conf)
+	conn := tls.Client(raw, conf)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}

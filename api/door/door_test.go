@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/internal/trace"
 	"github.com/lockstep-kms/lockstep/kms"
 )
@@ -40,7 +42,9 @@ func start(t *testing.T, c Config) (*Door, *httptest.Server) {
 	r.Path("/v1/panic").HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("secret plaintext") })
 	s := httptest.NewUnstartedServer(nil)
 	s.Config = Server(d.Handler(r), slog.New(slog.DiscardHandler))
-	s.Listener = Lean(s.Listener, s.Config)
+	if os.Getenv(launch.LeanHTTP) != "false" {
+		s.Listener = Lean(s.Listener, s.Config)
+	}
 	s.Start()
 	t.Cleanup(s.Close)
 	return d, s

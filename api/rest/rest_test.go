@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/api/door"
 	"github.com/lockstep-kms/lockstep/api/wire"
+	"github.com/lockstep-kms/lockstep/internal/testutil/launch"
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/service/gate"
@@ -582,7 +584,9 @@ func TestWaitAllOutlivesTheWriteTimeout(t *testing.T) {
 	}}
 	s := httptest.NewUnstartedServer(handler(f, Config{}))
 	s.Config.WriteTimeout = 20 * time.Millisecond
-	s.Listener = door.Lean(s.Listener, s.Config)
+	if os.Getenv(launch.LeanHTTP) != "false" {
+		s.Listener = door.Lean(s.Listener, s.Config)
+	}
 	s.Start()
 	defer s.Close()
 	time.AfterFunc(60*time.Millisecond, func() { close(release) })

@@ -1,11 +1,11 @@
 package oidc
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
-	"unicode/utf8"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // maxDepth bounds how deep JSON may nest. A Kubernetes token needs 3.
@@ -13,67 +13,25 @@ const maxDepth = 16
 
 var errJSON = errors.New("oidc: not a JSON object that all readers read alike")
 
-// parseObject decodes one JSON object (RFC 8259). It refuses what readers of JSON disagree about: a
-// name given twice, bytes that are not UTF-8, anything after the object. Names keep their case, and
-// numbers stay as they are written.
+// parseObject decodes one JSON object (RFC 8259). It refuses input on which JSON parsers disagree: a duplicate name,
+// invalid UTF-8, or data after the object. Names keep their case, and numbers keep their text as a json.Number.
 func parseObject(data []byte) (map[string]any, error) {
-	if !utf8.Valid(data) {
-		return nil, errJSON
-	}
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.UseNumber()
-	value, err := parseValue(d, maxDepth)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return nil, errJSON
-	}
-	object, ok := value.(map[string]any)
-	if !ok {
-		return nil, errJSON
+	var object map[string]any
+	if err := jsonv2.Unmarshal(data, &object, valueOptions); err != nil || object == nil {
+		return nil, errJSON // The library's error may quote a token.
 	}
 	return object, nil
 }
 
-func parseValue(d *json.Decoder, depth int) (any, error) {
-	token, err := d.Token()
-	if err != nil {
-		return nil, err
+// valueOptions enforces maxDepth and keeps the text of numbers. It leaves all other values to the library.
+var valueOptions = jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(func(d *jsontext.Decoder, value *any) error {
+	switch kind := d.PeekKind(); {
+	case kind == '0':
+		number, err := d.ReadValue()
+		*value = json.Number(number)
+		return err
+	case (kind == '{' || kind == '[') && d.StackDepth() >= maxDepth:
+		return errJSON
 	}
-	opening, ok := token.(json.Delim)
-	if !ok {
-		return token, nil
-	}
-	if depth == 0 {
-		return nil, errJSON
-	}
-	if opening == '[' {
-		list := []any{}
-		for d.More() {
-			value, err := parseValue(d, depth-1)
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, value)
-		}
-		_, err = d.Token()
-		return list, err
-	}
-	object := make(map[string]any)
-	for d.More() {
-		name, err := d.Token()
-		if err != nil {
-			return nil, err
-		}
-		key, ok := name.(string)
-		if _, twice := object[key]; twice || !ok {
-			return nil, errJSON
-		}
-		if object[key], err = parseValue(d, depth-1); err != nil {
-			return nil, err
-		}
-	}
-	_, err = d.Token()
-	return object, err
-}
+	return errors.ErrUnsupported
+}))

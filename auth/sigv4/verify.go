@@ -1,11 +1,10 @@
 package sigv4
 
 import (
+	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
-
-	"github.com/lockstep-kms/lockstep/internal/mac"
 )
 
 // Verify reports whether the signature is that of r, the request it was parsed from, under secret.
@@ -95,6 +94,8 @@ func derive(secret []byte, id keyID) [32]byte {
 }
 
 func hmacOf(key, message []byte) (sum [32]byte) {
-	mac.Sum(&sum, key, message)
+	h := hmac.New(sha256.New, key)
+	h.Write(message)
+	h.Sum(sum[:0])
 	return sum
 }

@@ -101,7 +101,6 @@ func (w *worker) close() {
 
 // work is the worker's process. It poses as a test, since only tests get simulated time.
 func work() {
-	platform.HugeHeap(1 << 30)
 	schedules, outcomes := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	os.Stdout, _ = os.OpenFile(os.DevNull, os.O_WRONLY, 0) // for what package testing prints
 	all := func(_, _ string) (bool, error) { return true, nil }

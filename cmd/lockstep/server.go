@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/signal"
 	"runtime"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/server"
 	"github.com/lockstep-kms/lockstep/server/settings"
 )
@@ -23,10 +21,6 @@ import (
 // few keys, and without ballast the collector ran dozens of times a second under load, for a seventh of
 // all CPU time.
 const ballastSize = 32 << 20
-
-// hugeHeap is how much of the heap is to lie in huge pages. With small ones, page faults take a twelfth of the time of a creation, and a
-// fifth of a start. It is enough for a million keys and their garbage.
-const hugeHeap = min(4<<30, math.MaxInt/4)
 
 func newServerCommand() *cobra.Command {
 	var path string
@@ -87,7 +81,6 @@ On SIGHUP the node reopens its audit file and checks for renewed certificates.`,
 		defer signal.Stop(hangups)
 		ballast := make([]byte, ballastSize)
 		defer runtime.KeepAlive(ballast)
-		platform.HugeHeap(hugeHeap) // after the ballast, which would be cleared, and so touched, in memory that was used before
 		s, err := server.New(cfg, server.TestHooks{Version: version})
 		if err != nil {
 			return err

@@ -67,12 +67,11 @@ func Seal(dst, key []byte, label string, info, aad, plaintext []byte) ([]byte, e
 	dst = dst[:start+prefixSize]
 	salt := dst[start : start+saltSize]
 	rand.Read(salt)
-	var derived derivation
-	err := derived.derive(key, salt, label, info)
+	derived, err := derive(key, salt, label, info)
 	if err != nil {
 		return nil, err
 	}
-	defer clear(derived[:])
+	defer clear(derived)
 	copy(dst[start+saltSize:], derived[KeySize:])
 	gcm, err := newGCM(derived[:KeySize])
 	if err != nil {
@@ -90,12 +89,11 @@ func Open(dst, key []byte, label string, info, aad, body []byte) ([]byte, error)
 	if len(body) < Overhead {
 		return nil, ErrOpen
 	}
-	var derived derivation
-	err := derived.derive(key, body[:saltSize], label, info)
+	derived, err := derive(key, body[:saltSize], label, info)
 	if err != nil {
 		return nil, err
 	}
-	defer clear(derived[:])
+	defer clear(derived)
 	if subtle.ConstantTimeCompare(derived[KeySize:], body[saltSize:prefixSize]) != 1 {
 		return nil, ErrOpen
 	}

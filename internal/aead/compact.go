@@ -40,12 +40,11 @@ func SealCompact(dst, key []byte, label string, info, aad, plaintext []byte) ([]
 	dst = dst[:start+CompactCommitmentSize+CompactIVSize-ivSize]
 	commitment, salt := dst[start:start+CompactCommitmentSize], dst[start+CompactCommitmentSize:]
 	rand.Read(salt)
-	var derived derivation
-	err := derived.derive(key, salt, label, info)
+	derived, err := derive(key, salt, label, info)
 	if err != nil {
 		return nil, err
 	}
-	defer clear(derived[:])
+	defer clear(derived)
 	copy(commitment, derived[KeySize:])
 	gcm, err := newGCM(derived[:KeySize])
 	if err != nil {
@@ -64,12 +63,11 @@ func OpenCompact(dst, key []byte, label string, info, aad, body []byte) ([]byte,
 	}
 	commitment, salted := body[:CompactCommitmentSize], body[CompactCommitmentSize:]
 	salt, sealed := salted[:CompactIVSize-ivSize], salted[CompactIVSize-ivSize:]
-	var derived derivation
-	err := derived.derive(key, salt, label, info)
+	derived, err := derive(key, salt, label, info)
 	if err != nil {
 		return nil, err
 	}
-	defer clear(derived[:])
+	defer clear(derived)
 	if subtle.ConstantTimeCompare(derived[KeySize:KeySize+CompactCommitmentSize], commitment) != 1 {
 		return nil, ErrOpen
 	}

@@ -64,7 +64,7 @@ func (n *Node) Clock() int64 {
 		return n.median(g)
 	}
 	if line := n.timeline.Load(); line != nil {
-		return line.At(n.glance())
+		return line.At(n.clock.Boot())
 	}
 	return n.fsm.View().LogTime()
 }

@@ -50,7 +50,7 @@ func (n *Node) leaseLeft() time.Duration {
 	if l == nil {
 		return 0
 	}
-	return max(0, l.sent+min(l.bound, n.cfg.Bound())-n.glance())
+	return max(0, l.sent+min(l.bound, n.cfg.Bound())-n.clock.Boot())
 }
 
 func (n *Node) noLease() error {

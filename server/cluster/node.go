@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lockstep-kms/lockstep/fsm"
-	"github.com/lockstep-kms/lockstep/internal/platform"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
 	"github.com/lockstep-kms/lockstep/server/cluster/propose"
@@ -27,7 +26,6 @@ type Node struct {
 	nodeID    string
 	timing    Timing
 	clock     Clock
-	glance    func() time.Duration // clock.Boot or a little more, and cheap: every request asks twice
 	log       *slog.Logger
 	fsm       *fsm.FSM
 	transport *transport.Transport
@@ -77,11 +75,8 @@ func Open(cfg Config) (*Node, error) {
 	if cfg.Longest == nil {
 		cfg.Longest = cfg.Bound
 	}
-	glance := platform.RunningAtMost
 	if cfg.Clock == nil {
 		cfg.Clock = systemClock{}
-	} else {
-		glance = cfg.Clock.Boot
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -92,7 +87,7 @@ func Open(cfg Config) (*Node, error) {
 	own := cfg.Identity.cfg
 	n := &Node{
 		cfg: cfg, id: cfg.Identity, name: own.Name, nodeID: own.Dir.NodeID(), timing: cfg.Timing.withDefaults(),
-		clock: cfg.Clock, glance: glance, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
+		clock: cfg.Clock, log: cfg.Logger, fsm: own.FSM, transport: cfg.Transport,
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.wanted = make(chan struct{}, 1)

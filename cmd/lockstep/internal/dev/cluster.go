@@ -202,7 +202,7 @@ func (d *cluster) start(i int) error {
 }
 
 // common are the groups of settings that every node may have alike, so that nodes take them from the environment.
-var common = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_", "LOCKSTEP_RAFT_"}
+var common = []string{"LOCKSTEP_BACKUP_", "LOCKSTEP_LEAN_HTTP", "LOCKSTEP_LIMITS_", "LOCKSTEP_LOG_", "LOCKSTEP_RAFT_"}
 
 // nodeEnvironment is this process's environment without the other LOCKSTEP_* variables, which would override the nodes' configuration.
 func nodeEnvironment() []string {

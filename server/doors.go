@@ -1,0 +1,102 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+
+	"github.com/gorilla/mux"
+
+	_ "golang.org/x/crypto/x509roots/fallback" // root certificates where the image has none
+
+	"github.com/lockstep-kms/lockstep/api/aws"
+	"github.com/lockstep-kms/lockstep/api/awskms"
+	"github.com/lockstep-kms/lockstep/api/awsquery"
+	"github.com/lockstep-kms/lockstep/api/console"
+	"github.com/lockstep-kms/lockstep/api/door"
+	"github.com/lockstep-kms/lockstep/api/rest"
+	"github.com/lockstep-kms/lockstep/api/sys"
+	"github.com/lockstep-kms/lockstep/api/xks"
+	"github.com/lockstep-kms/lockstep/auth/limit"
+	"github.com/lockstep-kms/lockstep/service"
+)
+
+// openAPI mounts the doors, the system door first: on a sealed node it answers what both know.
+func (s *Server) openAPI(cfg Config, hooks TestHooks, svc *service.Service) error {
+	index := func() (uint64, uint64) { v := s.node.fsm.View(); return v.Epoch(), v.Index() }
+	d := door.New(door.Config{Index: index, Logger: s.logs.Of("api"), BodyLimit: cfg.Limits.MaxBodyBytes, Source: sourceOf(cfg.TrustedProxies),
+		Concurrency: cfg.Limits.MaxConcurrent, Refused: s.node.metrics.DoorRefused})
+	router := d.Router()
+	scrapes := s.node.metrics.Handler(s.logs.Of("api"))
+	system := sys.New(sys.Config{Node: s.node, Door: d, Metrics: scrapes, MayScrape: s.node.mayScrape})
+	system.Mount(router)
+	if cfg.Console {
+		console.New(console.Config{Service: svc, Door: d, System: system, Node: s.node, Partition: cfg.Partition, Regions: cfg.Regions, Operator: cfg.OperatorAccountID}).Mount(router)
+	}
+	operations := mount(router, d, cfg, hooks.Version, svc, s.node.named)
+	s.node.gates = map[string]*door.Limiter{"serving": d.Serving, "waiting": operations.Waiting(), "system": system.Gate()}
+	s.http = door.Server(d.Handler(door.Routed(router)), s.logs.Of("api"))
+
+	s.api = hooks.APIListener
+	if s.api == nil {
+		var err error
+		if s.api, err = net.Listen("tcp", cfg.APIListen); err != nil {
+			return fmt.Errorf("api_listen: %w", err)
+		}
+	}
+	s.closeLater("API listener", func() error { return ignoreClosed(s.api.Close()) })
+	if err := s.openScrapes(cfg, scrapes); err != nil {
+		return err
+	}
+	if files := s.node.files.api.Load(); files != nil {
+		s.node.apiTLS.Store(apiTLS(files, cfg.ClientCertificates))
+		s.api = renewable{s.api, &s.node.apiTLS}
+	}
+	return s.openVault(cfg, d, svc)
+}
+
+// apiListener returns the listener for the API's server, and a function that waits for the requests that net/http does
+// not know of.
+func (s *Server) apiListener() (_ net.Listener, drain func(context.Context)) {
+	if !s.node.cfg.LeanHTTP {
+		return s.api, func(context.Context) {}
+	}
+	l := door.Lean(s.api, s.http)
+	return l, l.Drain
+}
+
+// mount adds the doors for operations to a router.
+func mount(router *mux.Router, d *door.Door, cfg Config, version string, svc rest.Service, named func(host string) bool) *rest.Door {
+	operations := rest.New(rest.Config{Service: svc, Door: d, Version: version, MaxPlaintext: cfg.Limits.MaxPlaintextBytes})
+	edge := aws.New(aws.Config{Service: svc, Door: d, Named: named})
+	router.MatcherFunc(door.Path("/")).Handler(d.Methods(map[string]http.HandlerFunc{http.MethodPost: forAWS(awskms.New(edge), awsquery.New(edge, cfg.Regions))}))
+	operations.Mount(router) // after that one route: they are tried in turn
+	xks.New(xks.Config{Edge: edge, Regions: cfg.Regions, Version: version}).Mount(router)
+	return operations
+}
+
+// forAWS is POST /, where AWS's clients look for every service: AWS JSON names the operation in a header, the query
+// protocol in its form.
+func forAWS(kms, query http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, q *http.Request) {
+		if len(q.Header["X-Amz-Target"]) > 0 {
+			kms.ServeHTTP(w, q)
+			return
+		}
+		query.ServeHTTP(w, q)
+	}
+}
+
+// sourceOf returns what tells where a request comes from behind trusted proxies; nil when there are none.
+func sourceOf(proxies []string) func(peer string, forwarded []string) string {
+	if len(proxies) == 0 {
+		return nil
+	}
+	trusted := make([]netip.Prefix, len(proxies))
+	for i, p := range proxies {
+		trusted[i], _ = parseProxy(p) // validated
+	}
+	return func(peer string, forwarded []string) string { return limit.Source(peer, forwarded, trusted) }
+}

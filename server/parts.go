@@ -1,0 +1,199 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	_ "golang.org/x/crypto/x509roots/fallback" // root certificates where the image has none
+
+	"github.com/lockstep-kms/lockstep/audit"
+	"github.com/lockstep-kms/lockstep/audit/index"
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/limit"
+	"github.com/lockstep-kms/lockstep/auth/oidc"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/seal"
+	"github.com/lockstep-kms/lockstep/seal/provider"
+	"github.com/lockstep-kms/lockstep/server/backup"
+	"github.com/lockstep-kms/lockstep/server/cluster"
+	"github.com/lockstep-kms/lockstep/service"
+	"github.com/lockstep-kms/lockstep/service/catalog"
+	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/storage"
+	"github.com/lockstep-kms/lockstep/transport"
+)
+
+// openDir locks the data directory.
+func (s *Server) openDir(cfg Config) error {
+	dir, err := storage.Open(cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	s.node.dir = dir
+	s.closeLater("data directory", dir.Close)
+	return nil
+}
+
+// openState opens what holds and moves records: state machine, catalog, transport,
+// replica, gossip.
+func (s *Server) openState(cfg Config, hooks TestHooks) error {
+	n, dir := s.node, s.node.dir
+	n.fsm = fsm.New(fsm.Options{Fatal: s.stop, Logger: s.logs.Of("fsm")})
+	n.catalog = catalog.New(n.fsm, cfg.Partition, s.logs.Of("catalog"))
+	n.catalog.KeysLost(func(err error) {
+		if errors.Is(err, catalog.ErrRestored) {
+			n.replaced()
+			return
+		}
+		n.log.Error("the cluster went on to keys that this node does not have", "error", err)
+		n.sealLocal(context.Background(), "the cluster, whose rekey was finished without this node")
+	})
+	s.closeLater("catalog", func() error { n.closed.Store(true); n.catalog.Seal(); return nil })
+
+	peer := n.files.peer.Load()
+	identity := cluster.NewIdentity(cluster.IdentityConfig{Name: cfg.Name, APIAddr: cfg.APIAddr, PeerAddr: cfg.PeerAddr, Version: hooks.Version, Level: hooks.Level,
+		Peers: expectedPeers(cfg), Replica: cfg.Replica, Dir: dir, FSM: n.fsm, KeyHash: keyOf(peer.cert)})
+	var err error
+	n.transport, err = transport.New(transport.Config{Listen: cfg.PeerListen, Listener: hooks.PeerListener, Cert: peer.cert, CA: peer.pool, Name: cfg.Name,
+		MaxFrame: maxFrame, Local: identity.Hello, Check: identity.Check, Ready: identity.Ready, Resolve: identity.Resolve, Dial: hooks.Dial, Logger: s.logs.Of("transport")})
+	if err != nil {
+		return fmt.Errorf("peer_listen: %w", err)
+	}
+	s.closeLater("transport", n.transport.Close)
+	timing := cluster.Timing{HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
+		TrailingBytes: cfg.Raft.TrailingBytes, SnapshotBytes: cfg.Raft.SnapshotBytes,
+		TrailingLogs: cfg.Raft.TrailingLogs, SnapshotThreshold: cfg.Raft.SnapshotThreshold, SnapshotInterval: cfg.Raft.SnapshotInterval, Checkpoint: cfg.Raft.CheckpointInterval, Soak: cfg.LevelSoak}
+	if hooks.Timing != nil {
+		hooks.Timing(&timing)
+	}
+	logOptions := hooks.Log
+	logOptions.Logger, logOptions.OnAppend = s.logs.Of("storage"), n.metrics.LogAppended
+	n.cluster, err = cluster.Open(cluster.Config{Identity: identity, Transport: n.transport, Opened: n.catalog, Bound: n.bound, Longest: n.longestBound, Unfit: n.unfit,
+		Clock: hooks.Clock, Timing: timing, Log: logOptions, Logger: s.logs.Of("replica"), RaftLogger: s.logs.Of("raft"), Events: n.heard})
+	if err != nil {
+		return err
+	}
+	s.closeLater("replica", n.cluster.Close)
+	n.unsealer = seal.NewUnsealer(hooks.UnsealExpiry, cfg.AllowUnlockedMemory)
+	s.closeLater("unsealer", func() error { n.unsealer.Close(); return nil })
+	n.relay = seal.NewRelay(seal.RelayConfig{Members: n.otherMembers, Sealed: n.askSealed, Deliver: n.deliver, Expiry: hooks.UnsealExpiry,
+		AllowUnlocked: cfg.AllowUnlockedMemory, Logger: s.logs.Of("seal")})
+	s.closeLater("relay", func() error { n.relay.Close(); return nil })
+	s.background("binding of the data directory", n.bindDirectory)
+	gossip, err := transport.NewGossip(n.transport, transport.GossipConfig{Name: cfg.Name, Advertise: cfg.PeerAddr,
+		Seeds: func() []string { return gossipSeeds(cfg) }, Logger: s.logs.Of("gossip")})
+	if err != nil {
+		return err
+	}
+	n.gossip = gossip
+	identity.Hint(gossip.Addr)
+	s.closeLater("gossip", gossip.Close)
+	return nil
+}
+
+// newService returns the service that carries out the operations of every door.
+func (s *Server) newService(hooks TestHooks, auditLog *audit.Log, unsealing provider.Provider, watch gate.Watch) (
+	*service.Service, error) {
+	n, cfg := s.node, s.node.cfg
+	reach, err := n.issuers()
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now
+	if hooks.Clock != nil {
+		now = hooks.Clock.Wall
+	}
+	authenticator := auth.NewAuthenticator(auth.Options{Regions: cfg.Regions, OperatorAccount: cfg.OperatorAccountID,
+		Certificates: cfg.ClientCertificates, Now: now})
+	issuers := oidc.New(oidc.Config{Reach: reach, AllowLoopbackHTTP: cfg.Dev, Now: now, Logger: s.logs.Of("oidc")})
+	quota := limit.QuotaConfig{PerSecond: float64(cfg.Limits.RequestsPerSecond), Burst: cfg.Limits.RequestsBurst}
+	return service.New(gate.Config{
+		Catalog:         n.catalog,
+		Node:            gateNode{n.cluster},
+		Cluster:         n,
+		Authenticator:   authenticator,
+		Audit:           auditLog,
+		Trail:           s.openTrail(cfg),
+		Provider:        unsealing,
+		ProviderAt:      cfg.AutoUnseal,
+		Collector:       n.collector,
+		Partition:       cfg.Partition,
+		Regions:         cfg.Regions,
+		NodeName:        cfg.Name,
+		MaxKeys:         uint64(cfg.Limits.MaxKeysPerAccount),
+		Backoff:         limit.NewBackoff(limit.BackoffConfig{Waiting: max(1, cfg.Limits.MaxConcurrent/4)}),
+		Quota:           limit.NewQuota(quota),
+		Observer:        n.metrics,
+		Watch:           watch,
+		OIDC:            issuers,
+		LoopbackIssuers: cfg.Dev,
+		Logger:          s.logs.Of("service"),
+	}), nil
+}
+
+// newKeeper returns the part of the node that saves and restores backups.
+func (s *Server) newKeeper() *backup.Keeper {
+	n := s.node
+	return &backup.Keeper{
+		FSM:           n.fsm,
+		Catalog:       n.catalog,
+		Propose:       gateNode{n.cluster}.Propose,
+		LogNow:        n.cluster.LogNow,
+		Clock:         n.cluster.Clock,
+		ClusterID:     n.dir.ClusterID,
+		Reach:         n.cluster.Reach,
+		Name:          n.cfg.Name,
+		Version:       n.version,
+		Partition:     n.cfg.Partition,
+		AllowUnlocked: n.cfg.AllowUnlockedMemory,
+		Logger:        s.logs.Of("service"),
+	}
+}
+
+// openTrail follows the audit file, if there is one, so that its records are found.
+func (s *Server) openTrail(cfg Config) gate.Trail {
+	if cfg.Audit.File == "" {
+		return nil
+	}
+	trail := index.Open(index.Options{Path: cfg.Audit.File, Logger: s.logs.Of("audit")})
+	s.closeLater("index of the audit trail", trail.Close)
+	return trail
+}
+
+func expectedPeers(cfg Config) []cluster.Peer {
+	peers := make([]cluster.Peer, 0, len(cfg.Peers))
+	for _, p := range cfg.Peers {
+		peers = append(peers, cluster.Peer{Name: p.Name, Addr: p.Addr})
+	}
+	return peers
+}
+
+func gossipSeeds(cfg Config) []string {
+	var seeds []string
+	for _, p := range cfg.Peers {
+		if p.Name != cfg.Name {
+			seeds = append(seeds, p.Name+"="+p.Addr)
+		}
+	}
+	return seeds
+}
+
+// bound returns the revocation bound that this node knows; a sealed node knows the default only.
+func (n *node) bound() time.Duration {
+	if v := n.catalog.View(); v != nil {
+		return v.RevocationBound()
+	}
+	return kms.DefaultRevocationBound
+}
+
+// longestBound returns the longest revocation bound that a lease may still have somewhere; a sealed
+// node cannot know.
+func (n *node) longestBound() time.Duration {
+	if v := n.catalog.View(); v != nil {
+		return v.LongestRevocationBound(min(v.LogTime(), n.cluster.Clock()))
+	}
+	return kms.MaxRevocationBound
+}
