@@ -17,8 +17,11 @@ var errJSON = errors.New("oidc: not a JSON object that all readers read alike")
 // invalid UTF-8, or data after the object. Names keep their case, and numbers keep their text as a json.Number.
 func parseObject(data []byte) (map[string]any, error) {
 	var object map[string]any
-	if err := jsonv2.Unmarshal(data, &object, valueOptions); err != nil || object == nil {
-		return nil, errJSON // The library's error may quote a token.
+	if err := jsonv2.Unmarshal(data, &object, valueOptions); err != nil {
+		return nil, err
+	}
+	if object == nil {
+		return nil, errJSON
 	}
 	return object, nil
 }
