@@ -152,6 +152,11 @@ func TestDeletionsAreHeld(t *testing.T) {
 			s.restart(func() { s.passed.Add(int64(8 * wholeDay)) })
 			s.inStep()
 		}, gap},
+		"suspended": {func(s *scheduled) {
+			s.restart(func() { s.suspends = true })
+			s.inStep()
+			s.pass(8 * wholeDay)
+		}, gap},
 		"sealed": {func(s *scheduled) {
 			if _, err := s.Client().Seal(background(s.t), &kms.SealRequest{Cluster: true}); err != nil {
 				s.t.Fatal(err)

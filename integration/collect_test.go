@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-kms/lockstep/integration/testcluster"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
 	"github.com/lockstep-kms/lockstep/server"
 )
 
@@ -197,5 +198,27 @@ func TestResetKeyPolicyEndsALockout(t *testing.T) {
 	h.done(reset, strings.Join(c.Shares[2:], ""), "the default one")
 	if !regexp.MustCompile(`"eventName":"ResetKeyPolicy".*"collection":.*` + key).MatchString(h.trails()) {
 		t.Error("the trail lacks the reset with its collection and its key")
+	}
+}
+
+// An alias can move while a holder reads the terms.
+func TestShareCountsOnlyForTheTermsThatWereShown(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Nodes: 1})
+	h, shown, other := &holders{t: t, c: c}, createKey(t, c.Client(), "shown"), createKey(t, c.Client(), "other")
+	h.done("alias create alias/locked "+shown, "", "")
+	q := ceremony.CollectRequest{Ceremony: ceremony.KindResetKeyPolicy, KeyID: "alias/locked", Preview: true,
+		KeyShares: []kms.SensitiveString{kms.SensitiveString(c.Shares[0])}}
+	preview, err := c.Client().CollectKeyShares(t.Context(), q)
+	check(t, err)
+
+	h.done("alias update alias/locked "+other, "", "")
+	q.Preview, q.AgreedTerms = false, preview.Terms
+	if answer, err := c.Client().CollectKeyShares(t.Context(), q); kms.CodeOf(err) != kms.CodeConflict {
+		t.Fatalf("the share counts for another key: %+v, %v", answer, err)
+	}
+	h.done("alias update alias/locked "+shown, "", "")
+	if answer, err := c.Client().CollectKeyShares(t.Context(), q); err != nil || answer.Progress != 1 {
+		t.Errorf("the share does not count for the key that was shown: %+v, %v", answer, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -50,6 +51,9 @@ type scheduled struct {
 	t      *testing.T
 	clocks []*shifted
 	passed atomic.Int64
+
+	// suspends makes nodes that start from now on take a step of their boot clock for a suspension, as real ones do.
+	suspends bool
 }
 
 func startScheduled(t *testing.T, config func(int, *server.Config)) *scheduled {
@@ -67,6 +71,9 @@ func startScheduledOf(t *testing.T, nodes int, config func(int, *server.Config))
 		hooks.Timing = func(to *cluster.Timing) {
 			timing(to)
 			to.Schedule, to.Calm = 50*time.Millisecond, 300*time.Millisecond
+			if !s.suspends {
+				to.Stall = math.MaxInt64
+			}
 		}
 	}})
 	return s

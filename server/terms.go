@@ -40,6 +40,10 @@ func (n *node) propose(ctx context.Context, who sys.Caller, q *ceremony.CollectR
 	if err == nil && len(p.Terms.String()) > maxTerms {
 		err = kms.Errorf(kms.CodeValidation, "The parameters of a ceremony have at most %d bytes.", maxTerms)
 	}
+	if err == nil && len(q.AgreedTerms) > 0 && !slices.Equal(q.AgreedTerms, p.Terms.List) {
+		err = kms.Errorf(kms.CodeConflict, "The terms have changed since you saw them, so your share was not counted. "+
+			"Run the command again to see the new ones.")
+	}
 	return p, err
 }
 

@@ -75,7 +75,7 @@ func (g *collecting) shares(ctx context.Context, c *client.Client, args []string
 	}
 	_, asks := g.terminal()
 	if asks = asks && (g.yes == nil || !*g.yes); asks && !g.preview {
-		if err := g.agree(ctx, c, q); err != nil {
+		if q.AgreedTerms, err = g.agree(ctx, c, q); err != nil {
 			return nil, err
 		}
 	}
@@ -119,23 +119,23 @@ func threshold(ctx context.Context, c *client.Client) func() (int, error) {
 	}
 }
 
-// agree shows a person at a terminal what the share would count for, and asks.
-func (g *collecting) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) error {
+// agree shows a person at a terminal what the share would count for, and returns the terms that they agreed to.
+func (g *collecting) agree(ctx context.Context, c *client.Client, q ceremony.CollectRequest) ([]ceremony.Term, error) {
 	q.Preview = true
 	answer, err := c.CollectKeyShares(ctx, q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	g.showTerms(answer)
 	fmt.Fprint(g.Err, "Type yes to have your share count for this: ")
 	typed, err := bufio.NewReader(g.In).ReadString('\n')
 	if err != nil && err != io.EOF {
-		return err
+		return nil, err
 	}
 	if strings.TrimSpace(typed) != "yes" {
-		return errors.New("your share was not counted")
+		return nil, errors.New("your share was not counted")
 	}
-	return nil
+	return answer.Terms, nil
 }
 
 // showTerms writes to standard error, since standard output is for the result of the ceremony.

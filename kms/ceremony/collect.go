@@ -35,6 +35,9 @@ type (
 		KeyShares []redact.SensitiveString `json:"key_shares"`
 		Preview   bool                     `json:"preview,omitempty"` // answer the terms, and do not count the shares
 
+		// AgreedTerms are the terms that a preview returned. If they are given, the shares count only for these terms.
+		AgreedTerms []Term `json:"agreed_terms,omitempty"`
+
 		Shares     int      `json:"shares,omitempty"`      // of a rekey
 		Threshold  int      `json:"threshold,omitempty"`   // of a rekey
 		SharesOnly bool     `json:"shares_only,omitempty"` // of a rekey

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lockstep-kms/lockstep/fsm"
 	"github.com/lockstep-kms/lockstep/fsm/level"
 	"github.com/lockstep-kms/lockstep/server/cluster/consensus"
 	"github.com/lockstep-kms/lockstep/storage"
@@ -81,6 +82,7 @@ type Timing struct {
 	Schedule   time.Duration // between looks for scheduled work: 1 min
 	Calm       time.Duration // scheduled work waits so long after an election or a clock jump: 5 min
 	Duty       time.Duration // between the leader's looks at membership and at itself: 200 ms
+	Stall      time.Duration // a longer pause between the leader's ticks counts for no waiting period: 15 min
 	Soak       time.Duration // every member runs a release for so long before the cluster takes its level by itself: 24 h
 }
 
@@ -106,6 +108,7 @@ func (t Timing) withDefaults() Timing {
 	set(&t.Schedule, time.Minute)
 	set(&t.Calm, 5*time.Minute)
 	set(&t.Duty, 200*time.Millisecond)
+	set(&t.Stall, fsm.ClockSlack*time.Millisecond)
 	set(&t.Soak, 24*time.Hour)
 	if t.TrailingLogs == 0 {
 		t.TrailingLogs = 200_000

@@ -10,6 +10,12 @@ import (
 	"github.com/lockstep-kms/lockstep/server/cluster/logtime"
 )
 
+// measurement is a stretch of time that one unsealed leader has watched on its boot clock.
+type measurement struct {
+	start logtime.Sample
+	last  time.Duration // the boot clock at the latest tick
+}
+
 // watchTime keeps the replicated fsm.Clock up to date. The leader calls it at every tick. Whatever ends by time asks
 // that record, so nothing is destroyed on the strength of a jump that a leader had no time to write down.
 func (n *Node) watchTime(g *leadership) {
@@ -54,7 +60,7 @@ func (n *Node) watchTime(g *leadership) {
 // readTime compares the voters' clocks with the time that this leader has measured on its boot clock, or else with the
 // time that was last noted. It returns the next Clock, the line to measure from, and whether the Clock is to be
 // written.
-func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logtime.Sample, write bool) {
+func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *measurement, write bool) {
 	boot := n.clock.Boot()
 	now := n.medianAt(g, boot)
 	first := c.Seen == 0
@@ -64,13 +70,18 @@ func (n *Node) readTime(g *leadership, c fsm.Clock) (next fsm.Clock, line *logti
 	if n.cfg.Opened.Sealed() { // nobody can cancel a deletion now, so this time is not noted as seen
 		return c, nil, first && now-c.Seen >= fsm.ClockStep
 	}
-	expected, line := c.Seen, g.measured
-	if line != nil {
-		expected = line.At(boot)
+	expected, before := c.Seen, g.measured
+	if before != nil {
+		expected = before.start.At(boot)
+		// The boot clock runs on while the machine is suspended, and nobody can cancel a deletion then.
+		if boot-before.last > n.timing.Stall {
+			expected = before.start.At(before.last)
+		}
 	}
 	jumped := now-expected > fsm.ClockSlack || expected-now > fsm.TimeAhead
-	if line == nil || jumped {
-		line = &logtime.Sample{Wall: now, Boot: boot}
+	line = &measurement{start: logtime.Sample{Wall: now, Boot: boot}, last: boot}
+	if before != nil && !jumped {
+		line.start = before.start
 	}
 	return c.Noted(expected, now), line, jumped || now-c.Seen >= fsm.ClockStep
 }

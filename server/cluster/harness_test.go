@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -175,6 +176,7 @@ func fastTiming() Timing {
 		Join: 50 * time.Millisecond, Contact: 600 * time.Millisecond, Stable: 200 * time.Millisecond,
 		Checkpoint: time.Hour, Schedule: time.Hour, Calm: time.Millisecond, Duty: 50 * time.Millisecond,
 		SnapshotInterval: time.Hour, Propose: time.Second, Confirm: 500 * time.Millisecond,
+		Stall: math.MaxInt64, // Days pass in one step of the clocks.
 	}
 }
 

@@ -34,8 +34,8 @@ type leadership struct {
 	raising atomic.Bool // the next level is being taken
 	noting  atomic.Bool // the time is being looked at or noted
 
-	found    int64           // guarded by noting once g is public: the time, in ms, that a first Clock begins at
-	measured *logtime.Sample // guarded by noting: since when this leader has measured time; nil while it is sealed
+	found    int64        // guarded by noting once g is public: the time, in ms, that a first Clock begins at
+	measured *measurement // guarded by noting; nil while the leader is sealed
 
 	// entry lets everyEntry nodes join at a time, or a level be taken: nobody comes in meanwhile who does not know it.
 	entry *semaphore.Weighted

@@ -95,7 +95,7 @@ var Bugs = []Bug{
 	}},
 	// A leader takes a jump of all clocks for time that has passed.
 	{Name: "jump-counts-as-waiting", Rules: kept, Careless: true, Sign: "clocks-jump", edits: []edit{
-		{"server/cluster/gaps.go", "expected = line.At(boot)", "OLD; if BUG { expected = now }"},
+		{"server/cluster/gaps.go", "expected = before.start.At(boot)", "OLD; if BUG { expected = now }"},
 	}},
 	// A voter is taken out by the last reports of the others, and nobody asks whether they are still there.
 	{Name: "remove-without-asking", Rules: []check.Rule{check.Recovers}, Careless: true, Sign: "out-of-order",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"net"
 	"path/filepath"
@@ -85,6 +86,7 @@ func (p *process) seams(cfg server.Config, release int) server.TestHooks {
 		Log:  storage.LogOptions{Wrap: p.wrap, Free: p.free},
 		Timing: func(t *cluster.Timing) { // idle simulated time costs processor time, too
 			t.Contact, t.Stable, t.Schedule, t.Calm = 2*time.Second, time.Second, time.Second/2, time.Second
+			t.Stall = math.MaxInt64 // Days pass in one step of the clocks.
 		},
 	}
 	if release < chaos.ThisRelease {
