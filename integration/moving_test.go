@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-kms/lockstep/server"
 )
 
-// mover does what docs/integrations/moving-from-aws.md says, in a directory of its own.
+// mover follows a page of docs/integrations, in a directory of its own.
 type mover struct {
 	t    *testing.T
 	c    *testcluster.Cluster
@@ -26,7 +26,7 @@ type mover struct {
 	env  []string
 }
 
-func newMover(t *testing.T, programs ...string) *mover {
+func newMover(t *testing.T, pageName string, programs ...string) *mover {
 	t.Helper()
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
@@ -37,10 +37,11 @@ func newMover(t *testing.T, programs ...string) *mover {
 			t.Skip(remedy)
 		}
 	}
-	page, err := os.ReadFile("../docs/integrations/moving-from-aws.md")
+	page, err := os.ReadFile("../docs/integrations/" + pageName)
 	check(t, err)
 	m := &mover{t: t, page: strings.Split(string(page), "```"), dir: t.TempDir()}
-	m.c = testcluster.Start(t, testcluster.Options{Nodes: 1, Config: func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }})
+	twoRegions := func(_ int, c *server.Config) { c.Regions = []string{"us-east-1", "eu-west-1"} }
+	m.c = testcluster.Start(t, testcluster.Options{Nodes: 1, Config: twoRegions})
 	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(m.dir, "lockstep")))
 	m.env = append(environment(m.c), "PATH="+m.dir+":"+os.Getenv("PATH"))
 	return m
@@ -55,7 +56,7 @@ func (m *mover) follow(text string) {
 			return
 		}
 	}
-	m.t.Fatalf("docs/integrations/moving-from-aws.md has no commands with %q", text)
+	m.t.Fatalf("the page has no commands with %q", text)
 }
 
 func (m *mover) run(commands string) string {
@@ -77,7 +78,7 @@ func (m *mover) file(name string, content []byte) {
 // TestMovingFromAWS has another region of the cluster be AWS KMS, whose protocol it speaks.
 func TestMovingFromAWS(t *testing.T) {
 	t.Parallel()
-	m := newMover(t, "openssl")
+	m := newMover(t, "moving-from-aws.md", "openssl")
 	m.env = append(m.env, "AWS_ENDPOINT_URL_KMS="+m.c.Nodes[0].APIAddr, "AWS_ACCESS_KEY_ID="+m.c.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+m.c.SecretAccessKey,
 		"AWS_REGION=eu-west-1", "AWS_SESSION_TOKEN=")
 	there := m.c.Nodes[0].ClientWith(client.Config{AccessKeyID: m.c.AccessKeyID, SecretAccessKey: m.c.SecretAccessKey, Region: "eu-west-1"})
@@ -107,7 +108,7 @@ func TestMovingFromAWS(t *testing.T) {
 // TestMovingFromVault has a server answer as the API of Vault's transit engine does.
 func TestMovingFromVault(t *testing.T) {
 	t.Parallel()
-	m := newMover(t, "jq", "curl")
+	m := newMover(t, "moving-from-vault.md", "jq", "curl")
 	const ciphertext = "vault:v1:AAECAwQFBgcICQoLL2e6d6onl/81O4oEbSgjbc2dBXu7"
 	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var asked struct{ Ciphertext string }

@@ -29,11 +29,11 @@ func need(t *testing.T, packages, program string, args ...string) {
 	}
 }
 
-// sample returns the code block of docs/integrations/README.md that contains marker, pointed at the cluster.
+// sample returns the code block of a page in docs/integrations that contains marker, pointed at the cluster.
 // The block must set an endpoint: these clients ignore AWS_ENDPOINT_URL and would call AWS.
-func sample(t *testing.T, c *cluster.Cluster, marker string) string {
+func sample(t *testing.T, c *cluster.Cluster, pageName, marker string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/integrations/README.md")
+	page, err := os.ReadFile("../../../docs/integrations/" + pageName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func sample(t *testing.T, c *cluster.Cluster, marker string) string {
 			return strings.NewReplacer(endpoint, strings.TrimPrefix(c.URL, "https://"), "/etc/lockstep/ca.pem", c.CAFile).Replace(code)
 		}
 	}
-	t.Fatalf("docs/integrations/README.md has no block with %s and %s", marker, endpoint)
+	t.Fatalf("docs/integrations/%s has no block with %s and %s", pageName, marker, endpoint)
 	return ""
 }
 
@@ -67,7 +67,7 @@ func TestAnsible(t *testing.T) {
 	c := cluster.GetTLS(t)
 	u := userOf(t, "/usr/bin/ansible-playbook", c.Env()).with("LC_ALL=C.UTF-8")
 	u = u.with("ANSIBLE_REMOTE_TMP=" + u.dir)
-	u.write("keys.yaml", sample(t, c, "amazon.aws.kms_key"))
+	u.write("keys.yaml", sample(t, c, "ansible.md", "amazon.aws.kms_key"))
 	for _, want := range []string{"changed=1", "changed=0"} {
 		if out := u.run("keys.yaml"); !strings.Contains(out, want) {
 			t.Fatalf("want %s: %s", want, out)
@@ -124,7 +124,7 @@ func TestRubyS3Encryption(t *testing.T) {
 	u := userOf(t, "/usr/bin/ruby", c.Env())
 	u.write("objects.rb", `require "aws-sdk-s3"
 s3 = Aws::S3::Client.new(endpoint: ARGV.fetch(0), force_path_style: true)
-`+sample(t, c, "EncryptionV2"))
+`+sample(t, c, "libraries.md", "EncryptionV2"))
 	if out := u.run("objects.rb", s3.URL); out != "three apples\n" {
 		t.Errorf("read back %q", out)
 	}
@@ -147,7 +147,8 @@ func TestMongoFieldEncryption(t *testing.T) {
 		t.Fatal(err)
 	}
 	u := userOf(t, "/usr/bin/python3", c.Env())
-	u.write("settings.py", strings.ReplaceAll(sample(t, c, "master_key"), "arn:aws:kms:us-east-1:111122223333:key/KEY-ID", key))
+	settings := sample(t, c, "mongodb.md", "master_key")
+	u.write("settings.py", strings.ReplaceAll(settings, "arn:aws:kms:us-east-1:111122223333:key/KEY-ID", key))
 	u.run(script, "encrypt", "three apples")
 	if strings.Contains(u.read("field.bson"), "apples") {
 		t.Error("the field is not encrypted")

@@ -12,12 +12,8 @@ import (
 	"github.com/lockstep-kms/lockstep/integration/clients/cluster"
 )
 
-// TestPageOfIntegrations runs the commands of docs/integrations/README.md for sops and cosign.
+// TestPageOfIntegrations runs the commands of docs/integrations/sops.md and cosign.md.
 func TestPageOfIntegrations(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/integrations/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	c := cluster.Get(t)
 	key := newKey(t, c, c.Region)
 	if _, err := kms.NewFromConfig(c.Config(t)).CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: aws.String("alias/app"), TargetKeyId: &key}); err != nil {
@@ -28,6 +24,10 @@ func TestPageOfIntegrations(t *testing.T) {
 		u.write("secret.yaml", secretFile)
 		u.write("build.tar", "a release")
 		name, ran := filepath.Base(u.path), 0
+		page, err := os.ReadFile("../../../docs/integrations/" + name + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
 		for line := range strings.Lines(strings.ReplaceAll(string(page), "111122223333", c.Account)) {
 			if args, ok := strings.CutPrefix(line, name+" "); ok {
 				u.run(strings.Fields(args)...)
