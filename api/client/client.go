@@ -1,9 +1,18 @@
-// Package client is the Go client of Lockstep's REST door.
+// Package client is the Go client of Lockstep's REST API.
 //
-// It fails over between the addresses of one cluster, and repeats only what is safe to repeat: requests that were never sent, those that
-// only read or compute, and writes, since each has an idempotency key. Calls about one node (health, seal status, init, unseal, seal) go to
-// the first address, unless they are to reach the whole cluster. The invariant that matters most: init, unseal and cancel are never sent
-// twice.
+// Call [New] with the addresses of all nodes and an access key. Then call the method of an operation, such as
+// [Client.CreateKey], [Client.Encrypt], [Client.Decrypt] or [Client.GenerateDataKey], with a request from package
+// [kms]. Options such as [WaitAll] and [IdempotencyKey] follow the request, and [kms.CodeOf] returns the code of an
+// error.
+//
+// # Failover and retries
+//
+// The client tries the next address when a node cannot serve. It repeats a request only when that is safe: the request
+// was never sent, it only reads or computes, or it is a write with an idempotency key, which the client adds itself.
+// It never sends init, unseal or cancel twice.
+//
+// Calls about one node (health, seal status, init, unseal and seal) go to the first address, unless they ask for the
+// whole cluster.
 package client
 
 import (
