@@ -105,10 +105,10 @@ func (d *dev) client(addrs ...string) *client.Client {
 }
 
 // freeBase returns a base port whose API and peer ports were free a moment ago, below the range of
-// outgoing connections. Tests that run side by side take different slots, 0 or 1.
+// outgoing connections. Tests that run side by side take different slots, 0 to 2.
 func freeBase(t *testing.T, slot int) int {
 	t.Helper()
-	first := 6200 + slot*2800
+	first := 3400 + slot*2800
 	for base := first + os.Getpid()%20*40; base < first+2600; base += 10 {
 		free := true
 		for _, port := range []int{base, base + 1, base + 2, base + 100, base + 101, base + 102} {

@@ -1,0 +1,57 @@
+package integration
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/integration/testcluster"
+)
+
+// TestTutorial runs the sh blocks of docs/tutorial.md in one shell against 'lockstep dev'. A line that ends in
+// "# fails" must fail, and a text block must appear in the output of the block before it.
+func TestTutorial(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"aws", "jq"} {
+		if _, err := exec.LookPath(name); err != nil && os.Getenv("CI") == "" {
+			t.Skip(name + " is not installed (apt-get install awscli jq)")
+		}
+	}
+	page, err := os.ReadFile("../docs/tutorial.md")
+	check(t, err)
+	const separator = "--- next block"
+	var script string
+	var want []string // the expected output of each sh block
+	mustFail := regexp.MustCompile(`(?m)^(.*?) +# fails$`)
+	for _, block := range regexp.MustCompile("(?s)```(sh|text)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		if block[1] == "text" {
+			want[len(want)-1] = strings.TrimSpace(block[2])
+			continue
+		}
+		script += mustFail.ReplaceAllString(block[2], "if $1; then exit 1; fi") + "echo " + separator + "\n"
+		want = append(want, "")
+	}
+	if len(want) < 5 {
+		t.Fatalf("the tutorial has only %d blocks of commands", len(want))
+	}
+
+	dir := t.TempDir()
+	startDev(t, freeBase(t, 2), filepath.Join(dir, "data"), filepath.Join(dir, "lockstep.env"))
+	check(t, os.Symlink(testcluster.Binary(t), filepath.Join(dir, "lockstep")))
+	cmd := exec.CommandContext(background(t), "bash", "-e", "-o", "pipefail", "-c", script)
+	cmd.Dir = dir
+	cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir, "AWS_EC2_METADATA_DISABLED=true"}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	outputs := strings.Split(string(out), separator)
+	for i, text := range want {
+		if !strings.Contains(outputs[i], text) {
+			t.Errorf("block %d does not print %q:\n%s", i+1, text, outputs[i])
+		}
+	}
+}
