@@ -228,7 +228,7 @@ func TestBatchHasABudgetForItsDecisions(t *testing.T) {
 func TestBatchOfDataKeys(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	q := kms.GenerateDataKeyBatchRequest{KeyID: w.CreateKey(w.alice), Items: []kms.DataKeyItem{
-		{}, {KeySpec: kms.DataKeyAES128}, {NumberOfBytes: ptr(7)}, {NumberOfBytes: ptr(-1)}, {KeySpec: "DES"}, {KeySpec: kms.DataKeyAES128, NumberOfBytes: ptr(7)}}}
+		{}, {KeySpec: kms.DataKeyAES128}, {NumberOfBytes: new(7)}, {NumberOfBytes: new(-1)}, {KeySpec: "DES"}, {KeySpec: kms.DataKeyAES128, NumberOfBytes: new(7)}}}
 	results := batchOn(t, w.Node, w.alice, kms.OpGenerateDataKey, &q, "", "", "", kms.CodeValidation, kms.CodeValidation, kms.CodeValidation)
 	for i, length := range []int{32, 16, 7} {
 		if w.decrypts(t, results[i].CiphertextBlob, string(results[i].Plaintext)); len(results[i].Plaintext) != length {
@@ -255,7 +255,7 @@ func asRouteTakes(rt wire.Route, request any) any {
 	case *kms.DecryptRequest:
 		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
 	case *kms.GenerateDataKeyRequest:
-		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: ptr(5000)}}}
+		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: new(5000)}}}
 	}
 	return nil
 }

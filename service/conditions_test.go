@@ -153,7 +153,7 @@ var trials = []trial{
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpRevokeGrant},
 
 	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "365", no: "366", op: kms.OpEnableKeyRotation},
-	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "90", no: "91", op: kms.OpEnableKeyRotation, edit: func(_ *world, _ *topic, q any) { q.(*kms.EnableKeyRotationRequest).RotationPeriodInDays = ptr(90) }},
+	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "90", no: "91", op: kms.OpEnableKeyRotation, edit: func(_ *world, _ *topic, q any) { q.(*kms.EnableKeyRotationRequest).RotationPeriodInDays = new(90) }},
 	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "7", no: "8", op: kms.OpScheduleKeyDeletion},
 	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "30", no: "31", op: kms.OpScheduleKeyDeletion, edit: func(_ *world, _ *topic, q any) { q.(*kms.ScheduleKeyDeletionRequest).PendingWindowInDays = nil }},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "NumericLessThan", yes: "1", no: "0", op: kms.OpScheduleKeyDeletion},

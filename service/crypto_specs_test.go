@@ -104,13 +104,13 @@ func TestSignaturesOfEverySpec(t *testing.T) {
 					}
 					return
 				}
-				p.signsAndVerifies(t, key, a, signature)
+				signsAndVerifies(t, p, key, a, signature)
 			})
 		}
 	}
 }
 
-func (p *pair) signsAndVerifies(t *testing.T, key kms.KeyMetadata, a kms.SigningAlgorithm, signature func(kms.MessageType, []byte) ([]byte, error)) {
+func signsAndVerifies(t *testing.T, p *pair, key kms.KeyMetadata, a kms.SigningAlgorithm, signature func(kms.MessageType, []byte) ([]byte, error)) {
 	t.Helper()
 	verify := func(mt kms.MessageType, message, signature []byte) error {
 		answer, err := p.second.Do(p.alice, kms.OpVerify, &kms.VerifyRequest{KeyID: key.ARN, Message: message, MessageType: mt, Signature: signature, SigningAlgorithm: a})
@@ -720,7 +720,7 @@ func TestRecipientIsRefused(t *testing.T) {
 			kms.OpDecrypt:                             &kms.DecryptRequest{CiphertextBlob: blob, Recipient: r},
 			kms.OpGenerateDataKey:                     &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256, Recipient: r},
 			kms.OpGenerateDataKeyPair:                 &kms.GenerateDataKeyPairRequest{KeyID: key, KeyPairSpec: kms.ECCNISTP256, Recipient: r},
-			kms.OpGenerateRandom:                      &kms.GenerateRandomRequest{NumberOfBytes: ptr(8), Recipient: r},
+			kms.OpGenerateRandom:                      &kms.GenerateRandomRequest{NumberOfBytes: new(8), Recipient: r},
 			kms.OpDeriveSharedSecret:                  &kms.DeriveSharedSecretRequest{KeyID: key, PublicKey: []byte("p"), KeyAgreementAlgorithm: kms.ECDH, Recipient: r},
 			kms.OpGenerateDataKeyWithoutPlaintext:     &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256, Recipient: r},
 			kms.OpGenerateDataKeyPairWithoutPlaintext: &kms.GenerateDataKeyPairRequest{KeyID: key, KeyPairSpec: kms.ECCNISTP256, Recipient: r},

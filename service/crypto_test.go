@@ -111,15 +111,15 @@ func TestCryptoDecisions(t *testing.T) {
 		{"to disabled", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: disabled, CiphertextBlob: ciphertext, SourceEncryptionContext: context}, kms.CodeKeyDisabled, arn + disabled},
 		{"source context", kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidCiphertext, ""},
 
-		{"spec and number", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_256", NumberOfBytes: ptr(1)}, kms.CodeValidation, "either"},
+		{"spec and number", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_256", NumberOfBytes: new(1)}, kms.CodeValidation, "either"},
 		{"neither", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key}, kms.CodeValidation, "either"},
 		{"unknown spec", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: "AES_512"}, kms.CodeValidation, "keySpec"},
-		{"0 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: ptr(0)}, kms.CodeValidation, "numberOfBytes"},
-		{"1025 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: ptr(1025)}, kms.CodeValidation, "numberOfBytes"},
+		{"0 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(0)}, kms.CodeValidation, "numberOfBytes"},
+		{"1025 bytes", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, NumberOfBytes: new(1025)}, kms.CodeValidation, "numberOfBytes"},
 		{"disabled", kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: disabled, KeySpec: "AES_128"}, kms.CodeKeyDisabled, ""},
 		{"missing", kms.OpGenerateRandom, &kms.GenerateRandomRequest{}, kms.CodeValidation, "NumberOfBytes is required."},
-		{"0", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: ptr(0)}, kms.CodeValidation, ""},
-		{"1025", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: ptr(1025)}, kms.CodeValidation, ""},
+		{"0", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(0)}, kms.CodeValidation, ""},
+		{"1025", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1025)}, kms.CodeValidation, ""},
 	})
 }
 
@@ -152,7 +152,7 @@ func TestCryptoAnswers(t *testing.T) {
 		t.Errorf("re-encrypted to %q with %s", []byte(d.Plaintext), d.KeyID)
 	}
 	for _, q := range []kms.GenerateDataKeyRequest{
-		{KeyID: key, KeySpec: kms.DataKeyAES128}, {KeyID: key, KeySpec: kms.DataKeyAES256}, {KeyID: key, NumberOfBytes: ptr(1024)},
+		{KeyID: key, KeySpec: kms.DataKeyAES128}, {KeyID: key, KeySpec: kms.DataKeyAES256}, {KeyID: key, NumberOfBytes: new(1024)},
 	} {
 		a := do(kms.OpGenerateDataKey, &q).(*kms.GenerateDataKeyAnswer)
 		if d := decrypt(a.CiphertextBlob, nil); !bytes.Equal(d.Plaintext, a.Plaintext) || bytes.Equal(a.Plaintext, make([]byte, len(a.Plaintext))) {

@@ -49,11 +49,6 @@ func (w *world) describe(t testing.TB, key string) kms.KeyMetadata {
 	return w.must(t, w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}).(*kms.KeyAnswer).Key
 }
 
-func (w *world) schedule(t testing.TB, key string, days int) kms.KeyMetadata {
-	t.Helper()
-	return w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(days)}).(*kms.KeyAnswer).Key
-}
-
 // A cancellation that comes after the destruction began keeps the key, unless material is gone by then.
 func TestLateCancellation(t *testing.T) {
 	t.Run("grants are gone", func(t *testing.T) { cancelLate(t, false, "") })
@@ -67,7 +62,7 @@ func cancelLate(t *testing.T, materialGoes bool, code kms.Code) {
 	for range 201 {
 		w.must(t, w.alice, kms.OpCreateGrant, grantRequest(key))
 	}
-	w.Advance(time.Duration(w.schedule(t, key, 7).DeletionDate.UnixMilli()-w.Now()-50) * time.Millisecond)
+	w.Advance(time.Duration(w.scheduleDeletion(t, key, 7).DeletionDate.UnixMilli()-w.Now()-50) * time.Millisecond)
 	n.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
 		if txn.Event == "key.destroyed" {
 			return servicetest.ErrFault
@@ -105,7 +100,7 @@ func TestAliasLeavesADestroyedKey(t *testing.T) {
 	n := w.Cluster.Node(servicetest.Options{})
 	key, other := w.CreateKey(w.alice), w.CreateKey(w.alice)
 	w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
-	w.schedule(t, key, 7)
+	w.scheduleDeletion(t, key, 7)
 	w.Advance(8 * oneDay)
 	decided, mayMove, moved := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	first := true

@@ -90,7 +90,7 @@ func audited(event, key string, nodes ...*servicetest.Node) (all, failed int) {
 // scheduleDeletion schedules the deletion of a key after so many days.
 func (w *world) scheduleDeletion(t testing.TB, key string, window int) kms.KeyMetadata {
 	t.Helper()
-	return w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(window)}).(*kms.KeyAnswer).Key
+	return w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(window)}).(*kms.KeyAnswer).Key
 }
 
 func (w *world) describeKey(t testing.TB, key string) kms.KeyMetadata {
@@ -133,8 +133,8 @@ func TestDeletionWindow(t *testing.T) {
 		days   int
 		code   kms.Code
 	}{
-		{nil, 30, ""}, {ptr(7), 7, ""}, {ptr(30), 30, ""},
-		{ptr(6), 0, kms.CodeValidation}, {ptr(31), 0, kms.CodeValidation}, {ptr(0), 0, kms.CodeValidation}, {ptr(-7), 0, kms.CodeValidation},
+		{nil, 30, ""}, {new(7), 7, ""}, {new(30), 30, ""},
+		{new(6), 0, kms.CodeValidation}, {new(31), 0, kms.CodeValidation}, {new(0), 0, kms.CodeValidation}, {new(-7), 0, kms.CodeValidation},
 	} {
 		key := w.CreateKey(w.alice)
 		before := w.State().LogTime()
@@ -163,7 +163,7 @@ func TestDeletionIsCancelled(t *testing.T) {
 	key := p.CreateKey(p.alice)
 	ciphertext := p.encrypt(t, p.alice, key, message, nil)
 	p.must(t, p.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key})
-	p.schedule(t, key, 7)
+	p.scheduleDeletion(t, key, 7)
 	for _, n := range []*servicetest.Node{p.Node, p.second} {
 		keyOn(t, n, key) // and the catalog has what was scheduled
 		_, err := n.Do(p.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
@@ -218,7 +218,7 @@ func TestDeletionTellsWhoUsedTheKey(t *testing.T) {
 			t.Errorf("%s: the callers are %v", what, callers)
 		}
 	}
-	call := servicetest.Call(p.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(9)})
+	call := servicetest.Call(p.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(9)})
 	call.IdempotencyKey = "revoke"
 	first, err := p.Service.Do(t.Context(), call)
 	want(t, "schedule", err, "")
@@ -267,7 +267,7 @@ func TestDestruction(t *testing.T) {
 	if err := p.WriteUsage(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	before := p.recordsOfUsers(t)
+	before := recordsOfUsers(t, p)
 	key, ciphertext := p.full(t, symmetricKey, "full", 3)
 	var handles []interface {
 		Decrypt(dst, ciphertext []byte, context map[string]string) ([]byte, error)
@@ -286,7 +286,7 @@ func TestDestruction(t *testing.T) {
 	for _, m := range keyOn(t, p.Node, key).Materials {
 		materials = append(materials, m.ID)
 	}
-	p.schedule(t, key, 7)
+	p.scheduleDeletion(t, key, 7)
 
 	p.Advance(7*days - time.Minute)
 	p.runDue(t, p.Node, p.second)
@@ -351,9 +351,9 @@ func TestDestruction(t *testing.T) {
 // nobody cancels in between.
 func TestDestructionInParts(t *testing.T) {
 	p := newPair(t)
-	before := p.recordsOfUsers(t)
+	before := recordsOfUsers(t, p)
 	key, ciphertext := p.full(t, symmetricKey, "many", 450)
-	p.schedule(t, key, 7)
+	p.scheduleDeletion(t, key, 7)
 	p.Advance(8 * days)
 	parts := 0
 	p.Break(servicetest.Faults{Propose: func(txn *fsm.Txn) error {
@@ -431,12 +431,12 @@ func TestDestructionLeavesNothingThatCameLate(t *testing.T) {
 // with the last key that has it.
 func TestDestructionOfRegionalKeys(t *testing.T) {
 	p := newPair(t)
-	before := p.recordsOfUsers(t)
+	before := recordsOfUsers(t, p)
 	key, ciphertext := p.full(t, regionalKey, "regional", 1)
 	p.must(t, p.alice, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: secondRegion})
 	there := "arn:aws:kms:" + secondRegion + ":" + aliceID + ":key/" + key
 	in := func(call *gate.Call) *gate.Call { call.Region = secondRegion; return call }
-	if got := p.schedule(t, key, 7); got.KeyState != kms.StatePendingReplicaDeletion || got.DeletionDate != nil || got.PendingDeletionWindowInDays != 7 {
+	if got := p.scheduleDeletion(t, key, 7); got.KeyState != kms.StatePendingReplicaDeletion || got.DeletionDate != nil || got.PendingDeletionWindowInDays != 7 {
 		t.Errorf("the primary key: %+v", got)
 	}
 	p.Advance(40 * days)
@@ -444,7 +444,7 @@ func TestDestructionOfRegionalKeys(t *testing.T) {
 	if got := p.describe(t, key).KeyState; got != kms.StatePendingReplicaDeletion {
 		t.Fatalf("without its replica's deletion the primary key is %s", got)
 	}
-	_, err := p.Service.Do(t.Context(), in(servicetest.Call(p.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: there, PendingWindowInDays: ptr(7)})))
+	_, err := p.Service.Do(t.Context(), in(servicetest.Call(p.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: there, PendingWindowInDays: new(7)})))
 	want(t, "the replica", err, "")
 	p.Advance(8 * days)
 	p.runDue(t)
@@ -455,7 +455,7 @@ func TestDestructionOfRegionalKeys(t *testing.T) {
 	p.must(t, p.alice, kms.OpCancelKeyDeletion, &kms.KeyRequest{KeyID: key})
 	p.must(t, p.alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
 	p.decrypts(t, ciphertext, message) // the material is shared and was not destroyed with the replica
-	p.schedule(t, key, 7)
+	p.scheduleDeletion(t, key, 7)
 	p.Advance(8 * days)
 	p.runDue(t, p.second)
 	p.gone(t, key, ciphertext)

@@ -43,7 +43,7 @@ func TestFreshRefusal(t *testing.T) {
 			return w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/new", Plaintext: []byte("p")}
 		}, ""},
 		{"a new identity authenticates", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.CreateAccount("444444444444"), kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: ptr(1)}
+			return w.CreateAccount("444444444444"), kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1)}
 		}, ""},
 		{"an alias is free again", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			_, err := w.Do(w.alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/old"})

@@ -163,7 +163,7 @@ func TestGrantsYieldToDenials(t *testing.T) {
 	want(t, "an identity policy denies something else", uses(w.Node, carl, key), "")
 	w.repolice(t, key, delegating(bars(carlARN, "kms:Encrypt")))
 	want(t, "the key policy denies", uses(w.Node, carl, key), kms.CodeAccessDenied)
-	w.repolice(t, key, keyPolicy(lets(aliceRoot, "kms:PutKeyPolicy")))
+	w.repolice(t, key, rules(lets(aliceRoot, "kms:PutKeyPolicy")))
 	want(t, "the key policy is silent", uses(w.Node, carl, key), "")
 	bound := w.publish(t, "bound", permit("kms:Decrypt", "*"))
 	w.must(t, w.alice, kms.OpPutUserPermissionsBoundary, &kms.PutBoundaryRequest{Name: "carl", PermissionsBoundary: bound})

@@ -208,7 +208,7 @@ func TestGrantTokensAndEnds(t *testing.T) {
 	g = w.grant(t, grantRequest(key))
 	w.must(t, w.alice, kms.OpRetireGrant, &kms.RetireGrantRequest{KeyID: "arn:aws:kms:us-east-1:" + aliceID + ":key/" + key, GrantID: g.GrantID})
 	g = w.grant(t, grantRequest(key))
-	w.schedule(t, key, 7) // grants end in every state
+	w.scheduleDeletion(t, key, 7) // grants end in every state
 	awaits := w.Counts().Awaits
 	w.must(t, w.alice, kms.OpRevokeGrant, &kms.RevokeGrantRequest{KeyID: key, GrantID: g.GrantID})
 	if w.Counts().Awaits != awaits+1 {

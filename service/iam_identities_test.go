@@ -256,10 +256,10 @@ func TestIdentityLimits(t *testing.T) {
 		return err
 	}
 	for seconds, code := range map[int]kms.Code{3599: kms.CodeValidation, 3600: "", 43200: "", 43201: kms.CodeValidation} {
-		want(t, fmt.Sprint(seconds), duration(kms.UpdateRoleRequest{MaxSessionDuration: ptr(seconds)}), code)
+		want(t, fmt.Sprint(seconds), duration(kms.UpdateRoleRequest{MaxSessionDuration: new(seconds)}), code)
 	}
-	want(t, "description", duration(kms.UpdateRoleRequest{Description: ptr(strings.Repeat("ü", 1000))}), "")
-	want(t, "description", duration(kms.UpdateRoleRequest{Description: ptr(strings.Repeat("ü", 1001))}), kms.CodeValidation)
+	want(t, "description", duration(kms.UpdateRoleRequest{Description: new(strings.Repeat("ü", 1000))}), "")
+	want(t, "description", duration(kms.UpdateRoleRequest{Description: new(strings.Repeat("ü", 1001))}), kms.CodeValidation)
 }
 
 // An account has so many identities, policies and providers and no more.

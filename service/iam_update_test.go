@@ -46,15 +46,15 @@ func TestKeysOfAnIssuerAreReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	update(&kms.UpdateOIDCProviderRequest{JWKS: ptr(string(text))})
+	update(&kms.UpdateOIDCProviderRequest{JWKS: new(string(text))})
 	logins("both", map[string]kms.Code{old: "", young: ""})
-	p := update(&kms.UpdateOIDCProviderRequest{JWKS: ptr(issuer.Keys())})
+	p := update(&kms.UpdateOIDCProviderRequest{JWKS: new(issuer.Keys())})
 	logins("after", map[string]kms.Code{old: kms.CodeInvalidIdentityToken, young: ""})
 	if p.ARN != arn || p.JWKS != issuer.Keys() || len(p.ClientIDList) != 1 || len(p.ThumbprintList) != 1 || p.Tags["k"] != "v" {
 		t.Errorf("the rest did not stay: %+v", p)
 	}
 	// The issuer can be reached by now.
-	if p := update(&kms.UpdateOIDCProviderRequest{JWKS: ptr(""), CACertificate: ptr(issuer.CA())}); p.JWKS != "" || p.CACertificate != issuer.CA() {
+	if p := update(&kms.UpdateOIDCProviderRequest{JWKS: new(""), CACertificate: new(issuer.CA())}); p.JWKS != "" || p.CACertificate != issuer.CA() {
 		t.Errorf("%+v", p)
 	}
 	logins("fetched", map[string]kms.Code{old: kms.CodeInvalidIdentityToken, young: ""})
@@ -64,9 +64,9 @@ func TestKeysOfAnIssuerAreReplaced(t *testing.T) {
 		code kms.Code
 	}{
 		"nothing":           {kms.UpdateOIDCProviderRequest{Provider: arn}, kms.CodeValidation},
-		"keys that are not": {kms.UpdateOIDCProviderRequest{Provider: arn, JWKS: ptr("{}")}, kms.CodeValidation},
-		"a CA that is none": {kms.UpdateOIDCProviderRequest{Provider: arn, CACertificate: ptr("x")}, kms.CodeValidation},
-		"another issuer":    {kms.UpdateOIDCProviderRequest{Provider: "other.example", JWKS: ptr("")}, kms.CodeNotFound},
+		"keys that are not": {kms.UpdateOIDCProviderRequest{Provider: arn, JWKS: new("{}")}, kms.CodeValidation},
+		"a CA that is none": {kms.UpdateOIDCProviderRequest{Provider: arn, CACertificate: new("x")}, kms.CodeValidation},
+		"another issuer":    {kms.UpdateOIDCProviderRequest{Provider: "other.example", JWKS: new("")}, kms.CodeNotFound},
 	} {
 		_, err := w.Do(w.alice, kms.OpUpdateOIDCProvider, &row.q)
 		want(t, what, err, row.code)
@@ -150,7 +150,7 @@ func TestUpdateIsReplacement(t *testing.T) {
 			rule("Allow", "iam:Create*", "*", `{"StringEquals":{"aws:RequestTag/team":"shop"}}`)), "", no},
 	} {
 		w.put(t, "user/", "dora", row.document)
-		_, err := w.Do(dora, kms.OpUpdateOIDCProvider, &kms.UpdateOIDCProviderRequest{Provider: arn, JWKS: ptr(issuer.Keys())})
+		_, err := w.Do(dora, kms.OpUpdateOIDCProvider, &kms.UpdateOIDCProviderRequest{Provider: arn, JWKS: new(issuer.Keys())})
 		want(t, row.what+", an issuer", err, row.issuer)
 		_, err = w.Do(dora, kms.OpUpdateTrustAnchor, &kms.UpdateTrustAnchorRequest{Provider: "a", Certificate: authority})
 		want(t, row.what+", an anchor", err, row.anchor)

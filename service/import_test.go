@@ -119,7 +119,7 @@ func (w *world) live(id string) bool {
 }
 
 // after returns a time after the last command of the log.
-func (w *world) after(d time.Duration) *time.Time { return ptr(kms.Time(w.State().LogTime()).Add(d)) }
+func (w *world) after(d time.Duration) *time.Time { return new(kms.Time(w.State().LogTime()).Add(d)) }
 
 // pass lets time pass and does what is due then.
 func (w *world) pass(t testing.TB, d time.Duration) {
@@ -754,7 +754,7 @@ func TestImportAndRotate(t *testing.T) {
 
 	// The key goes with all its material.
 	c.bring(t, plains[0])
-	do.must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(7)})
+	do.must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
 	w.pass(t, 8*24*time.Hour)
 	if w.live(first) || w.live(second) {
 		t.Error("material outlived its key")

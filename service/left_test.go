@@ -32,7 +32,7 @@ func TestDestructionStatus(t *testing.T) {
 		t.Errorf("before: %+v", s)
 	}
 
-	c.schedule(t, c.key, 7)
+	c.scheduleDeletion(t, c.key, 7)
 	c.Advance(7*days + time.Minute)
 	c.runDue(t)
 	s := c.destruction(t, "")
@@ -80,7 +80,7 @@ func TestDestructionStatus(t *testing.T) {
 		t.Errorf("when the old keys are gone: %+v", k)
 	}
 	key := c.CreateKey(c.alice)
-	c.schedule(t, key, 7)
+	c.scheduleDeletion(t, key, 7)
 	c.Advance(7*days + time.Minute)
 	c.runDue(t)
 	c.Advance(8 * days)
@@ -96,7 +96,7 @@ func TestDestructionOfReplicas(t *testing.T) {
 	key := w.must(t, w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{MultiRegion: true}).(*kms.KeyAnswer).Key.KeyID
 	w.must(t, w.alice, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: secondRegion})
 	w.must(t, w.alice, kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: key, PrimaryRegion: secondRegion})
-	w.schedule(t, key, 7)
+	w.scheduleDeletion(t, key, 7)
 	w.Advance(7*days + time.Minute)
 	w.runDue(t)
 	for range 2 {

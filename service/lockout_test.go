@@ -19,7 +19,7 @@ func TestLockoutCheckJudgesTheNextRequest(t *testing.T) {
 		`{"StringEquals":{"aws:ResourceTag/x":"1"}}`:                    "", // the key has it
 		`{"Bool":{"kms:BypassPolicyLockoutSafetyCheck":"false"}}`:       "",
 	} {
-		document := keyPolicy(lets(aliceRoot, "kms:*", condition))
+		document := rules(lets(aliceRoot, "kms:*", condition))
 		old := w.make(t, w.alice, &kms.CreateKeyRequest{MultiRegion: true, Tags: tags}).KeyID
 		for _, call := range []struct {
 			op      *kms.Operation

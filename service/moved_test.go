@@ -28,7 +28,7 @@ func TestMovedKeyLosesNoMaterial(t *testing.T) {
 	w.TakeLevel()
 	id := c.bring(t, vaultMaterial, fromVault(3, ""))
 	c.bring(t, vaultMaterial, fromVault(2, ""))
-	do.must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)})
+	do.must(t, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	for what, q := range map[string]*kms.ImportKeyMaterialRequest{
 		"other material":     c.request(t, random(32), fromVault(3, "")),
 		"another derivation": c.request(t, vaultMaterial, fromVault(3, kms.VaultHKDF)),

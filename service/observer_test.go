@@ -103,7 +103,7 @@ func TestObserverOfKeysToBeDeleted(t *testing.T) {
 		t.Helper()
 		_, _ = n.Do(c.Root, op, request)
 	}
-	do(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(7)})
+	do(kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
 	do(kms.OpDisableKey, &kms.KeyRequest{KeyID: off})
 	o.take()
 	do(kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("x")})
@@ -130,7 +130,7 @@ func TestObserverOfScheduledWork(t *testing.T) {
 	c := servicetest.New(t)
 	n := c.Node(servicetest.Options{Observer: o})
 	key := n.CreateKey(c.Root)
-	if _, err := n.Do(c.Root, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(7)}); err != nil {
+	if _, err := n.Do(c.Root, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)}); err != nil {
 		t.Fatal(err)
 	}
 	o.take()

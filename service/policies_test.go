@@ -33,13 +33,9 @@ func about(effect, principals, actions string, condition []string) string {
 	return text + "}"
 }
 
-func keyPolicy(statements ...string) kms.PolicyDocument {
-	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`)
-}
-
 // delegating is a key policy that gives alice's account everything, beside other statements.
 func delegating(statements ...string) kms.PolicyDocument {
-	return keyPolicy(append([]string{lets(aliceRoot, "kms:*")}, statements...)...)
+	return rules(append([]string{lets(aliceRoot, "kms:*")}, statements...)...)
 }
 
 func keyARN(id string) string {
@@ -173,7 +169,7 @@ func TestKeyPolicyIsRefused(t *testing.T) {
 		{"an unknown element", "{\"Version\":\"2012-10-17\",\n\n \"Sentence\":[]}", kms.CodeMalformedPolicy, "line 3, column 2"},
 		{"no principal", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:*","Resource":"*"}]}`, kms.CodeMalformedPolicy, "line 1, column"},
 		{"no resource", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"kms:*"}]}`, kms.CodeMalformedPolicy, "line 1, column"},
-		{"no principal's ARN", keyPolicy(lets("alice", "kms:*")), kms.CodeMalformedPolicy, "line 1, column"},
+		{"no principal's ARN", rules(lets("alice", "kms:*")), kms.CodeMalformedPolicy, "line 1, column"},
 		{"an unknown operator", delegating(lets(bobRoot, "kms:*", `{"Equals":{"a":"b"}}`)), kms.CodeMalformedPolicy, "line 1, column"},
 		{"too long", of(32<<10 + 1), kms.CodeLimitExceeded, "32768"},
 		{"longest", of(32 << 10), "", ""},
@@ -209,18 +205,18 @@ func TestLockoutSafetyCheck(t *testing.T) {
 		document kms.PolicyDocument
 		kept     bool
 	}{
-		{"the account keeps it", carl, keyPolicy(lets(aliceRoot, "kms:PutKeyPolicy")), true},
-		{"the account is everyone", w.alice, keyPolicy(lets("*", "kms:*")), true},
-		{"only the caller keeps it", carl, keyPolicy(lets(carlARN, "kms:PutKeyPolicy")), true},
-		{"another user keeps it", w.alice, keyPolicy(lets(carlARN, "kms:PutKeyPolicy")), false},
-		{"the root that calls keeps it", w.alice, keyPolicy(lets(aliceID, "kms:Put*")), true},
-		{"nobody", w.alice, keyPolicy(lets(aliceRoot, "kms:Encrypt")), false},
-		{"another account", w.alice, keyPolicy(lets(bobRoot, "kms:*")), false},
+		{"the account keeps it", carl, rules(lets(aliceRoot, "kms:PutKeyPolicy")), true},
+		{"the account is everyone", w.alice, rules(lets("*", "kms:*")), true},
+		{"only the caller keeps it", carl, rules(lets(carlARN, "kms:PutKeyPolicy")), true},
+		{"another user keeps it", w.alice, rules(lets(carlARN, "kms:PutKeyPolicy")), false},
+		{"the root that calls keeps it", w.alice, rules(lets(aliceID, "kms:Put*")), true},
+		{"nobody", w.alice, rules(lets(aliceRoot, "kms:Encrypt")), false},
+		{"another account", w.alice, rules(lets(bobRoot, "kms:*")), false},
 		{"a Deny for all", w.alice, delegating(bars("*", "kms:PutKeyPolicy")), false},
 		{"a Deny for the caller", carl, delegating(bars(carlARN, "kms:PutKeyPolicy")), true},
-		{"a condition that does not hold", w.alice, keyPolicy(lets(aliceRoot, "kms:*", `{"IpAddress":{"aws:SourceIp":"198.51.100.0/24"}}`)), false},
-		{"a condition that holds", w.alice, keyPolicy(lets(aliceRoot, "kms:*", `{"StringEquals":{"kms:KeySpec":"SYMMETRIC_DEFAULT"}}`)), true},
-		{"a condition on what has no days", w.alice, keyPolicy(lets(aliceRoot, "kms:*", `{"NumericGreaterThanEquals":{"kms:TrailingDaysWithoutKeyUsage":"0"}}`)), false},
+		{"a condition that does not hold", w.alice, rules(lets(aliceRoot, "kms:*", `{"IpAddress":{"aws:SourceIp":"198.51.100.0/24"}}`)), false},
+		{"a condition that holds", w.alice, rules(lets(aliceRoot, "kms:*", `{"StringEquals":{"kms:KeySpec":"SYMMETRIC_DEFAULT"}}`)), true},
+		{"a condition on what has no days", w.alice, rules(lets(aliceRoot, "kms:*", `{"NumericGreaterThanEquals":{"kms:TrailingDaysWithoutKeyUsage":"0"}}`)), false},
 	} {
 		key := w.make(t, w.alice, regionalKey).KeyID
 		for _, bypass := range []bool{false, true} {
@@ -240,7 +236,7 @@ func TestLockoutSafetyCheck(t *testing.T) {
 	}
 	// What it says of the key's aliases is asked of the key that has them.
 	key := w.CreateKey(w.alice)
-	named := keyPolicy(lets(aliceRoot, "kms:*", `{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/named"}}`))
+	named := rules(lets(aliceRoot, "kms:*", `{"ForAnyValue:StringEquals":{"kms:ResourceAliases":"alias/named"}}`))
 	_, err := w.Do(w.alice, kms.OpPutKeyPolicy, &kms.PutKeyPolicyRequest{KeyID: key, Policy: named})
 	want(t, "without the alias", err, kms.CodeMalformedPolicy)
 	w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/named", TargetKeyID: key})
@@ -293,13 +289,13 @@ func TestKeyPolicyAndIdentityPolicies(t *testing.T) {
 		{"another resource", "", permit("kms:*", keyARN("00000000-0000-4000-8000-000000000001")), false, true},
 		{"its resource", "", permit("kms:*", keyARN(key)), true, true},
 		{"key policy names the user", delegating(lets(carlARN, "kms:Encrypt")), "", true, true},
-		{"key policy names the user alone", keyPolicy(lets(carlARN, "kms:Encrypt")), "", true, false},
-		{"no delegation", keyPolicy(lets(aliceRoot, "kms:PutKeyPolicy")), permit("kms:*", "*"), false, false},
-		{"everyone", keyPolicy(lets("*", "kms:Encrypt")), "", true, true},
+		{"key policy names the user alone", rules(lets(carlARN, "kms:Encrypt")), "", true, false},
+		{"no delegation", rules(lets(aliceRoot, "kms:PutKeyPolicy")), permit("kms:*", "*"), false, false},
+		{"everyone", rules(lets("*", "kms:Encrypt")), "", true, true},
 		{"key policy denies", delegating(bars(carlARN, "kms:Encrypt")), permit("kms:*", "*"), false, true},
 		{"key policy allows and denies", delegating(lets(carlARN, "kms:*"), bars("*", "kms:Encrypt")), "", false, false},
 		{"identity policy denies", delegating(lets(carlARN, "kms:Encrypt")), rules(rule("Allow", "kms:*", "*"), rule("Deny", "kms:Encrypt", "*")), false, true},
-		{"key policy of another resource", keyPolicy(strings.Replace(lets(carlARN, "kms:*"), `"Resource":"*"`, `"Resource":"`+keyARN("none")+`"`, 1)), "", false, false},
+		{"key policy of another resource", rules(strings.Replace(lets(carlARN, "kms:*"), `"Resource":"*"`, `"Resource":"`+keyARN("none")+`"`, 1)), "", false, false},
 	} {
 		document := row.key
 		if document == "" {
@@ -423,7 +419,7 @@ func TestKeyPolicyGoesWithItsKey(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.alice)
 	w.repolice(t, key, delegating(lets(bobRoot, "kms:Encrypt")))
-	w.schedule(t, key, 7)
+	w.scheduleDeletion(t, key, 7)
 	if n := w.policyRecords(t); n != 1 {
 		t.Errorf("%d policy records", n)
 	}

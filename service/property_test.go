@@ -159,7 +159,7 @@ func (h *history) bring(n *servicetest.Node, p place, plain []byte, how kms.Impo
 	}
 	q := &kms.ImportKeyMaterialRequest{KeyID: p.id, ImportToken: token, EncryptedKeyMaterial: wrapped, ExpirationModel: kms.MaterialDoesNotExpire, ImportType: how}
 	if expires {
-		q.ExpirationModel, q.ValidTo = kms.MaterialExpires, ptr(kms.Time(now).Add(60*days))
+		q.ExpirationModel, q.ValidTo = kms.MaterialExpires, new(kms.Time(now).Add(60*days))
 	}
 	answer, err := h.do(n, p.region, kms.OpImportKeyMaterial, q)
 	if err == nil {

@@ -264,8 +264,8 @@ func TestIdempotency(t *testing.T) {
 			&kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b"}}},
 		{w.alice, kms.OpUntagResource, func() any { return &kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"a"}} },
 			&kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"c"}}},
-		{w.alice, kms.OpEnableKeyRotation, func() any { return &kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: ptr(100)} },
-			&kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: ptr(101)}},
+		{w.alice, kms.OpEnableKeyRotation, func() any { return &kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(100)} },
+			&kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(101)}},
 		{w.alice, kms.OpDisableKeyRotation, byOther, &kms.KeyRequest{KeyID: key}},
 		{w.alice, kms.OpRotateKeyOnDemand, byOther, &kms.KeyRequest{KeyID: key}},
 		{w.alice, kms.OpCreateGrant, func() any { return grantRequest(other) }, grantRequest(key)},
@@ -281,8 +281,8 @@ func TestIdempotency(t *testing.T) {
 			&kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: secondRegion, Description: "other"}},
 		{w.alice, kms.OpUpdatePrimaryRegion, func() any { return &kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: secondRegion} },
 			&kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: firstRegion}},
-		{w.alice, kms.OpScheduleKeyDeletion, func() any { return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: ptr(8)} },
-			&kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: ptr(9)}},
+		{w.alice, kms.OpScheduleKeyDeletion, func() any { return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(8)} },
+			&kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(9)}},
 		{w.alice, kms.OpCancelKeyDeletion, byOther, &kms.KeyRequest{KeyID: key}},
 		{w.Root, kms.OpResetKeyPolicy, func() any {
 			return &kms.ResetKeyPolicyRequest{KeyID: key, KeyShares: []kms.SensitiveString{w.KeyShare()}}

@@ -86,7 +86,7 @@ func TestRefusedIdentitiesAreLogged(t *testing.T) {
 	}
 	w.roleFor(t, "worker", trusting(iamARN(aliceID, "root")), "")
 	session := w.assume(t, w.alice, &kms.AssumeRoleRequest{RoleARN: iamARN(aliceID, "role/worker")})
-	over := w.assume(t, w.alice, &kms.AssumeRoleRequest{RoleARN: iamARN(aliceID, "role/worker"), DurationSeconds: ptr(900)})
+	over := w.assume(t, w.alice, &kms.AssumeRoleRequest{RoleARN: iamARN(aliceID, "role/worker"), DurationSeconds: new(900)})
 	w.must(t, w.alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "u"})
 	key := w.must(t, w.alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "u"}).(*kms.AccessKeyAnswer)
 	w.must(t, w.alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: "u", AccessKeyID: key.AccessKey.AccessKeyID, Status: "Inactive"})

@@ -164,7 +164,7 @@ func TestRegionsRotateWithThePrimary(t *testing.T) {
 	first.replicate(t, key, secondRegion, thirdRegion)
 	all := []doer{first, second, third}
 	byKey := &kms.KeyRequest{KeyID: key}
-	enable := &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)}
+	enable := &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)}
 	old := third.encrypt(t, key)
 	was := first.describe(t, key).CurrentKeyMaterialID
 	rotated := func(what string) {
@@ -407,7 +407,7 @@ func TestRegionsAreLimited(t *testing.T) {
 	crosses(t, key, first.describe(t, key).CurrentKeyMaterialID, first, w.in(o.Regions[7]))
 
 	// One that is gone makes room.
-	w.in(o.Regions[7]).must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: ptr(7)})
+	w.in(o.Regions[7]).must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
 	w.pass(t, 7*24*time.Hour)
 	first.replicate(t, key, o.Regions[8])
 	w.refused(t, "an unserved region", w.in("eu-central-1"), kms.OpListKeys, &kms.ListRequest{}, kms.CodeValidation)

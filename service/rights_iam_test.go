@@ -147,7 +147,7 @@ func identityRights() map[*kms.Operation]right {
 		kms.OpListGroupsForUser:   {prepare: user, request: byName},
 		kms.OpGetRole:             {prepare: role, request: byName},
 		kms.OpListRoles:           {request: list},
-		kms.OpUpdateRole:          {prepare: role, request: func(s *topic) any { return &kms.UpdateRoleRequest{Name: s.n, Description: ptr("d")} }},
+		kms.OpUpdateRole:          {prepare: role, request: func(s *topic) any { return &kms.UpdateRoleRequest{Name: s.n, Description: new("d")} }},
 		kms.OpUpdateAssumeRolePolicy: {prepare: role, request: func(s *topic) any {
 			return &kms.UpdateAssumeRolePolicyRequest{Name: s.n, PolicyDocument: trusting("arn:aws:iam::" + s.account + ":root")}
 		}},

@@ -102,7 +102,7 @@ var keyRights = map[*kms.Operation]right{
 
 	kms.OpEnableKey:            {request: byKey},
 	kms.OpDisableKey:           {request: byKey},
-	kms.OpScheduleKeyDeletion:  {request: func(s *topic) any { return &kms.ScheduleKeyDeletionRequest{KeyID: s.name, PendingWindowInDays: ptr(7)} }},
+	kms.OpScheduleKeyDeletion:  {request: func(s *topic) any { return &kms.ScheduleKeyDeletionRequest{KeyID: s.name, PendingWindowInDays: new(7)} }},
 	kms.OpCancelKeyDeletion:    {prepare: pendingDeletion, request: byKey},
 	kms.OpUpdateKeyDescription: {request: func(s *topic) any { return &kms.UpdateKeyDescriptionRequest{KeyID: s.name, Description: "new"} }},
 	kms.OpPutKeyPolicy: {request: func(s *topic) any {
@@ -147,7 +147,7 @@ var keyRights = map[*kms.Operation]right{
 		return &kms.GenerateDataKeyRequest{KeyID: s.name, KeySpec: kms.DataKeyAES256}
 	}},
 	kms.OpGenerateDataKeyWithoutPlaintext: {request: func(s *topic) any {
-		return &kms.GenerateDataKeyRequest{KeyID: s.name, NumberOfBytes: ptr(24)}
+		return &kms.GenerateDataKeyRequest{KeyID: s.name, NumberOfBytes: new(24)}
 	}},
 	kms.OpGenerateDataKeyPair: {request: func(s *topic) any {
 		return &kms.GenerateDataKeyPairRequest{KeyID: s.name, KeyPairSpec: kms.ECCNISTP256}
@@ -171,7 +171,7 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpDecapsulate: {key: kemKey, prepare: encapsulated, request: func(s *topic) any {
 		return &kms.DecapsulateRequest{KeyID: s.name, SharedSecretCiphertextBlob: s.ciphertext, EncapsulationAlgorithm: kms.MLKEM}
 	}},
-	kms.OpGenerateRandom: {request: func(*topic) any { return &kms.GenerateRandomRequest{NumberOfBytes: ptr(16)} }},
+	kms.OpGenerateRandom: {request: func(*topic) any { return &kms.GenerateRandomRequest{NumberOfBytes: new(16)} }},
 
 	kms.OpCreateAlias: {request: func(s *topic) any { return &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: s.name} }},
 	kms.OpUpdateAlias: {request: func(s *topic) any { return &kms.UpdateAliasRequest{AliasName: s.alias, TargetKeyID: s.name} }},
@@ -181,7 +181,7 @@ var keyRights = map[*kms.Operation]right{
 	kms.OpPutSecret:              {prepare: atNewestLevel, request: putSecret},
 	kms.OpGetSecret:              {prepare: withSecret, request: func(s *topic) any { return &kms.GetSecretRequest{Name: "kv/" + s.n} }},
 	kms.OpListSecrets:            {prepare: withSecret, request: func(s *topic) any { return &kms.ListSecretsRequest{KeyID: s.name} }},
-	kms.OpUpdateSecret:           {prepare: withSecret, request: func(s *topic) any { return &kms.UpdateSecretRequest{Name: "kv/" + s.n, MaxVersions: ptr(3)} }},
+	kms.OpUpdateSecret:           {prepare: withSecret, request: func(s *topic) any { return &kms.UpdateSecretRequest{Name: "kv/" + s.n, MaxVersions: new(3)} }},
 	kms.OpDescribeSecret:         {prepare: withSecret, request: bySecret},
 	kms.OpDestroySecret:          {prepare: withSecret, request: bySecret},
 	kms.OpDeleteSecretVersions:   {prepare: withSecret, request: byVersion},

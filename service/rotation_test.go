@@ -74,8 +74,8 @@ func TestRotationPeriod(t *testing.T) {
 		days   int
 		code   kms.Code
 	}{
-		{ptr(89), 0, kms.CodeValidation}, {ptr(2561), 0, kms.CodeValidation}, {ptr(0), 0, kms.CodeValidation}, {ptr(-1), 0, kms.CodeValidation},
-		{ptr(90), 90, ""}, {ptr(2560), 2560, ""}, {nil, 365, ""}, {nil, 365, ""}, {nil, 365, ""}, {ptr(365), 365, ""},
+		{new(89), 0, kms.CodeValidation}, {new(2561), 0, kms.CodeValidation}, {new(0), 0, kms.CodeValidation}, {new(-1), 0, kms.CodeValidation},
+		{new(90), 90, ""}, {new(2560), 2560, ""}, {nil, 365, ""}, {nil, 365, ""}, {nil, 365, ""}, {new(365), 365, ""},
 	} {
 		before := w.State().LogTime()
 		answer, err := w.Do(w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: row.period})
@@ -114,7 +114,7 @@ func TestRotationPeriod(t *testing.T) {
 func TestAutomaticRotation(t *testing.T) {
 	p := newPair(t)
 	key := p.CreateKey(p.alice)
-	p.must(t, p.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)})
+	p.must(t, p.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	due := *p.status(t, key).NextRotationDate
 	texts := map[string][]byte{"version 1": p.encrypt(t, p.alice, key, "version 1", nil)}
 	first := p.describe(t, key).CurrentKeyMaterialID
@@ -164,7 +164,7 @@ func TestAutomaticRotation(t *testing.T) {
 func TestRotationCatchesUpOnce(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.alice)
-	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)})
+	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	w.Advance(1000 * days)
 	for range 3 {
 		w.runDue(t)
@@ -181,7 +181,7 @@ func TestRotationCatchesUpOnce(t *testing.T) {
 func TestDisabledKeysRotateWhenEnabled(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	key := w.CreateKey(w.alice)
-	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)})
+	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	w.Advance(200 * days)
 	w.runDue(t)
@@ -382,7 +382,7 @@ func TestRotationOfRegionalKeys(t *testing.T) {
 		_, err := in(op, rights[op].request(&topic{name: there}))
 		want(t, op.Name+" of a replica", err, kms.CodeUnsupported)
 	}
-	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)})
+	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 	w.Advance(92 * days)
 	w.runDue(t)
 	a, err := in(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: there})

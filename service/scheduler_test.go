@@ -23,9 +23,9 @@ func (w *world) newChores(t *testing.T) chores {
 	t.Helper()
 	c := chores{rotate: w.CreateKey(w.alice), destroy: w.CreateKey(w.alice), expire: w.make(t, w.alice, externalKey).KeyID}
 	c.left = w.encrypt(t, w.alice, c.rotate, message, nil)
-	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: c.rotate, RotationPeriodInDays: ptr(90)})
+	w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: c.rotate, RotationPeriodInDays: new(90)})
 	q := imported(t, w, c.expire, make([]byte, 32))
-	q.ExpirationModel, q.ValidTo = kms.MaterialExpires, ptr(kms.Time(w.State().LogTime()).Add(95*days))
+	q.ExpirationModel, q.ValidTo = kms.MaterialExpires, new(kms.Time(w.State().LogTime()).Add(95*days))
 	w.must(t, w.alice, kms.OpImportKeyMaterial, q)
 	w.scheduleDeletion(t, c.destroy, 30)
 	return c
@@ -206,7 +206,7 @@ func TestNothingIsDoneWithoutAudit(t *testing.T) {
 	p.Advance(100 * days)
 	blocked := servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}
 	p.Break(blocked)
-	if _, err := p.Do(p.alice, kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: ptr(1)}); err == nil {
+	if _, err := p.Do(p.alice, kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1)}); err == nil {
 		t.Fatal("the audit is not blocked")
 	}
 	before := p.State().Index()
@@ -285,7 +285,7 @@ func TestWhatIsNotDueAnyMore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t)
 			key := p.CreateKey(p.alice)
-			p.must(t, p.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(90)})
+			p.must(t, p.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)})
 			p.Advance(92 * days)
 			var once sync.Once
 			p.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
@@ -334,7 +334,7 @@ func TestAnUnreadableKeyStopsNobody(t *testing.T) {
 	bad, good := w.make(t, w.alice, regionalKey).KeyID, w.CreateKey(w.alice)
 	replicated(t, w, w.alice, &topic{id: bad})
 	for _, key := range []string{bad, good} { // the bad one is due first
-		w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: ptr(map[bool]int{true: 90, false: 100}[key == bad])})
+		w.must(t, w.alice, kms.OpEnableKeyRotation, &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(map[bool]int{true: 90, false: 100}[key == bad])})
 	}
 	v := w.Catalog.View()
 	there := kms.Scope{Account: aliceID, Region: secondRegion}

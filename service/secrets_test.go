@@ -70,7 +70,7 @@ func TestSecretQuotas(t *testing.T) {
 	w.refused(t, "a third value", do, kms.OpPutSecret, writing("kv/a", "", 2), kms.CodeLimitExceeded)
 	w.refused(t, "a third secret", do, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/c"}, kms.CodeLimitExceeded)
 	w.must(t, w.bob, kms.OpPutSecret, writing("kv/a", "", 9))
-	do.must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: ptr(1)})
+	do.must(t, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "kv/a", MaxVersions: new(1)})
 	do.holds(t, "kv/a", 1, 1)
 	if a := do.must(t, kms.OpPutSecret, writing("kv/a", "", 2)).(*kms.PutSecretAnswer); !slices.Equal(a.Destroyed, []int{1}) || !bytes.Contains(w.Lines(), []byte(`"destroyedVersions":["1"]`)) {
 		t.Errorf("the write does not say what it destroyed: %+v", a)
@@ -94,8 +94,8 @@ func TestSecretRights(t *testing.T) {
 		{db, kms.OpPutSecret, writing("db/1", "", 1), ""}, // makes the default key
 		{db, kms.OpGetSecret, &kms.GetSecretRequest{Name: "db/1"}, ""},
 		{db, kms.OpListSecrets, &kms.ListSecretsRequest{Prefix: "db/"}, ""},
-		{db, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "db/1", MaxVersions: ptr(0)}, ""},
-		{db, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "db/1", MaxVersions: ptr(1)}, kms.CodeAccessDenied},
+		{db, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "db/1", MaxVersions: new(0)}, ""},
+		{db, kms.OpUpdateSecret, &kms.UpdateSecretRequest{Name: "db/1", MaxVersions: new(1)}, kms.CodeAccessDenied},
 		{db, kms.OpDestroySecret, &kms.SecretRequest{Name: "db/1"}, kms.CodeAccessDenied},
 		{db, kms.OpListSecrets, &kms.ListSecretsRequest{Prefix: "db"}, kms.CodeAccessDenied},
 		{db, kms.OpGetSecret, &kms.GetSecretRequest{Name: "other/missing"}, kms.CodeAccessDenied},
@@ -148,7 +148,7 @@ func TestSecretRaces(t *testing.T) {
 	own := kms.PolicyDocument(strings.Replace(string(defaultPolicy(aliceID)), "key-default-1", "own", 1)) // the default one is guarded with the key
 	a, b := w.CreateKey(w.alice), w.make(t, w.alice, &kms.CreateKeyRequest{Policy: own}).KeyID
 	create := writing("kv/cas", a, 2)
-	create.CAS = ptr(0)
+	create.CAS = new(0)
 	for i, row := range []struct {
 		op, between  *kms.Operation
 		ours, theirs any

@@ -25,7 +25,7 @@ func TestCertificateGetsCredentials(t *testing.T) {
 	const session = "arn:aws:sts::" + aliceID + ":assumed-role/shop/abc123"
 	for what, q := range map[string]kms.AssumeRoleRequest{
 		"without a name": {RoleARN: shop}, "with a name, which is not another's": {RoleARN: shop, RoleSessionName: "ann"},
-		"for longer than a chained role": {RoleARN: shop, DurationSeconds: ptr(7000)},
+		"for longer than a chained role": {RoleARN: shop, DurationSeconds: new(7000)},
 	} {
 		a, err := proven(w.Node, client, kms.OpAssumeRole, &q)
 		want(t, what, err, "")
@@ -36,7 +36,7 @@ func TestCertificateGetsCredentials(t *testing.T) {
 		_, err = proven(w.Node, bySession(t, c.now(), s), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 		want(t, what+", signed", err, "")
 	}
-	a, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: ptr(43200)})
+	a, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43200)})
 	want(t, "for longer than the certificate", err, "")
 	if end := a.(*kms.SessionAnswer).Expiration; !end.Equal(c.now().Add(2 * time.Hour).UTC().Truncate(time.Second)) {
 		t.Errorf("ends %s, the certificate in 2 h of %s", end, c.now())
@@ -48,7 +48,7 @@ func TestCertificateGetsCredentials(t *testing.T) {
 		"another role":                {kms.AssumeRoleRequest{RoleARN: other, RoleSessionName: "ann"}, kms.CodeAccessDenied},
 		"another role without a name": {kms.AssumeRoleRequest{RoleARN: other}, kms.CodeValidation},
 		"tags":                        {kms.AssumeRoleRequest{RoleARN: shop, Tags: map[string]string{"x509Subject/CN": "ann"}}, kms.CodeAccessDenied},
-		"longer than the role's":      {kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: ptr(43201)}, kms.CodeValidation},
+		"longer than the role's":      {kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43201)}, kms.CodeValidation},
 	} {
 		_, err := proven(w.Node, client, kms.OpAssumeRole, &row.q)
 		want(t, what, err, row.code)
@@ -122,7 +122,7 @@ func TestCertificateChainsItsRole(t *testing.T) {
 			t.Errorf("as %q: %s", name, arn)
 		}
 	}
-	_, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "ann", DurationSeconds: ptr(7200)})
+	_, err := proven(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "ann", DurationSeconds: new(7200)})
 	want(t, "two hours", err, kms.CodeValidation)
 }
 
@@ -132,7 +132,7 @@ func TestChainingIsNamed(t *testing.T) {
 	first := w.roleFor(t, "first", trusting(iamARN(aliceID, "root")), "")
 	next := w.roleFor(t, "next", trusting(first), "")
 	s := w.assume(t, w.alice, &kms.AssumeRoleRequest{RoleARN: first})
-	_, err := proven(w.Node, bearer(s.SessionToken), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: ptr(7200)})
+	_, err := proven(w.Node, bearer(s.SessionToken), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: new(7200)})
 	want(t, "two hours", err, kms.CodeValidation)
 	if !strings.Contains(err.Error(), "1 hour session limit for roles assumed by role chaining") {
 		t.Error(err)

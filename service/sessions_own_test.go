@@ -14,13 +14,7 @@ func (w *world) carl(t testing.TB) servicetest.Credentials {
 	t.Helper()
 	w.must(t, w.alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "carl"})
 	w.put(t, "user/", "carl", allowAll)
-	return w.keyOf(t, "carl")
-}
-
-func (w *world) keyOf(t testing.TB, name string) servicetest.Credentials {
-	t.Helper()
-	a := w.must(t, w.alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name}).(*kms.AccessKeyAnswer)
-	return servicetest.Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
+	return w.accessKey(t, "carl")
 }
 
 func (w *world) own(t testing.TB, who servicetest.Credentials, seconds *int) *kms.SessionTokenAnswer {
@@ -78,7 +72,7 @@ func TestOwnSessionEnds(t *testing.T) {
 		w.must(t, w.alice, kms.OpUpdateAccessKey, &kms.UpdateAccessKeyRequest{Name: "carl", AccessKeyID: carl.AccessKeyID, Status: status})
 	}
 	s := w.own(t, carl, nil)
-	other := w.own(t, w.keyOf(t, "carl"), nil)
+	other := w.own(t, w.accessKey(t, "carl"), nil)
 	want(t, "at once", ask(s), "")
 	status(kms.AccessKeyInactive)
 	want(t, "with an inactive key", ask(s), kms.CodeUnauthenticated)
@@ -104,9 +98,9 @@ func TestOwnSessionLasts(t *testing.T) {
 		want int64
 		code kms.Code
 	}{
-		{carl, nil, 43200, ""}, {carl, ptr(900), 900, ""}, {carl, ptr(129600), 129600, ""},
-		{carl, ptr(899), 0, kms.CodeValidation}, {carl, ptr(129601), 0, kms.CodeValidation},
-		{w.alice, nil, 3600, ""}, {w.alice, ptr(900), 900, ""}, {w.alice, ptr(7200), 3600, ""},
+		{carl, nil, 43200, ""}, {carl, new(900), 900, ""}, {carl, new(129600), 129600, ""},
+		{carl, new(899), 0, kms.CodeValidation}, {carl, new(129601), 0, kms.CodeValidation},
+		{w.alice, nil, 3600, ""}, {w.alice, new(900), 900, ""}, {w.alice, new(7200), 3600, ""},
 	} {
 		before := w.Now()
 		a, err := w.Do(row.who, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{DurationSeconds: row.ask})
@@ -157,7 +151,7 @@ func TestAWSOperations(t *testing.T) {
 		case *kms.IdentityRequest:
 			q.Name = "carl"
 		case *kms.UpdateRoleRequest:
-			q.Name, q.Description = "carl", ptr("d")
+			q.Name, q.Description = "carl", new("d")
 		case *kms.PolicyRequest:
 			q.PolicyARN = policy
 		case *kms.ProviderRequest:

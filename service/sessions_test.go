@@ -37,7 +37,7 @@ func (c *clock) advance(d time.Duration) { c.ms.Add(d.Milliseconds()) }
 // roleFor makes a role of alice's account with a trust policy and an inline policy, and returns its ARN.
 func (w *world) roleFor(t testing.TB, name string, trust, document kms.PolicyDocument) string {
 	t.Helper()
-	w.must(t, w.alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: trust, MaxSessionDuration: ptr(43200)})
+	w.must(t, w.alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: trust, MaxSessionDuration: new(43200)})
 	w.put(t, "role/", name, document)
 	return iamARN(aliceID, "role/"+name)
 }
@@ -182,7 +182,7 @@ func TestSessionRules(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	arn := w.roleFor(t, "r", trusting(iamARN(aliceID, "root")), "")
 	short := w.roleFor(t, "short", trusting(iamARN(aliceID, "root")), "")
-	w.must(t, w.alice, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "short", MaxSessionDuration: ptr(3600)})
+	w.must(t, w.alice, kms.OpUpdateRole, &kms.UpdateRoleRequest{Name: "short", MaxSessionDuration: new(3600)})
 	published := w.publish(t, "p", allowAll)
 	w.must(t, w.bob, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: "p", PolicyDocument: allowAll})
 	repeat := func(one string, n int) (all []string) {
@@ -200,12 +200,12 @@ func TestSessionRules(t *testing.T) {
 		q    kms.AssumeRoleRequest
 		code kms.Code
 	}{
-		"899 s":                        {kms.AssumeRoleRequest{DurationSeconds: ptr(899)}, bad},
-		"900 s":                        {kms.AssumeRoleRequest{DurationSeconds: ptr(900)}, ""},
-		"12 h":                         {kms.AssumeRoleRequest{DurationSeconds: ptr(43200)}, ""},
-		"more than 12 h":               {kms.AssumeRoleRequest{DurationSeconds: ptr(43201)}, bad},
-		"more than the role's":         {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: ptr(3601)}, bad},
-		"the role's":                   {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: ptr(3600)}, ""},
+		"899 s":                        {kms.AssumeRoleRequest{DurationSeconds: new(899)}, bad},
+		"900 s":                        {kms.AssumeRoleRequest{DurationSeconds: new(900)}, ""},
+		"12 h":                         {kms.AssumeRoleRequest{DurationSeconds: new(43200)}, ""},
+		"more than 12 h":               {kms.AssumeRoleRequest{DurationSeconds: new(43201)}, bad},
+		"more than the role's":         {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: new(3601)}, bad},
+		"the role's":                   {kms.AssumeRoleRequest{RoleARN: short, DurationSeconds: new(3600)}, ""},
 		"name of 1":                    {kms.AssumeRoleRequest{RoleSessionName: "a"}, bad},
 		"name of 2":                    {kms.AssumeRoleRequest{RoleSessionName: "a@"}, ""},
 		"name of 64":                   {kms.AssumeRoleRequest{RoleSessionName: strings.Repeat("a", 64)}, ""},
@@ -428,17 +428,17 @@ func TestSessionsEnd(t *testing.T) {
 			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r"})
 		}, kms.CodeUnauthenticated, ""},
 		{"those before a time are", func(t *testing.T, w *world, _ *kms.SessionAnswer) {
-			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: ptr(kms.Time(w.Now()))})
+			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(kms.Time(w.Now()))})
 		}, kms.CodeUnauthenticated, ""},
 		{"those before it are", func(t *testing.T, w *world, s *kms.SessionAnswer) {
-			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: ptr(s.Expiration.Add(-time.Hour))})
+			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration.Add(-time.Hour))})
 		}, "", ""},
 		{"an earlier time takes nothing back", func(t *testing.T, w *world, s *kms.SessionAnswer) {
-			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: ptr(kms.Time(w.Now()))})
-			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: ptr(s.Expiration.Add(-2 * time.Hour))})
+			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(kms.Time(w.Now()))})
+			w.must(t, w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration.Add(-2 * time.Hour))})
 		}, kms.CodeUnauthenticated, ""},
 		{"a time to come is refused", func(t *testing.T, w *world, s *kms.SessionAnswer) {
-			_, err := w.Do(w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: ptr(s.Expiration)})
+			_, err := w.Do(w.alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "r", Before: new(s.Expiration)})
 			want(t, "in an hour", err, kms.CodeValidation)
 		}, "", ""},
 		{"the account is disabled", func(t *testing.T, w *world, _ *kms.SessionAnswer) {

@@ -73,7 +73,7 @@ func (c chance) key(principals []string) kms.PolicyDocument {
 		all = append(all, about(c.effect(), c.pick(append(principals, aliceRoot, "*")...), c.actions(), c.condition()))
 	}
 	// Alice keeps what the test needs; her root is asked about too.
-	return keyPolicy(append(all, lets(aliceRoot, "kms:PutKeyPolicy kms:CreateGrant kms:WhoCan", `{"StringEquals":{"aws:PrincipalType":"Account"}}`))...)
+	return rules(append(all, lets(aliceRoot, "kms:PutKeyPolicy kms:CreateGrant kms:WhoCan", `{"StringEquals":{"aws:PrincipalType":"Account"}}`))...)
 }
 
 // What is simulated is what happens, and who can is who does: with random policies, boundaries and grants.

@@ -67,8 +67,8 @@ func TestKeyStoresAreNotServed(t *testing.T) {
 		{"origin too", kms.OpCreateKey, &kms.CreateKeyRequest{Origin: kms.OriginExternalKeyStore, CustomKeyStoreID: "cks-1", XksKeyID: "k"}, kms.CodeUnsupported, unserved + "origin is"},
 		{"key, long store", kms.OpCreateKey, &kms.CreateKeyRequest{CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
 		{"key, long proxy's", kms.OpCreateKey, &kms.CreateKeyRequest{XksKeyID: strings.Repeat("i", 257)}, kms.CodeValidation, "xksKeyId"},
-		{"random of a store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: ptr(1), CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
-		{"random, long store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: ptr(1), CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
+		{"random of a store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1), CustomKeyStoreID: "cks-1"}, kms.CodeUnsupported, unserved + "leave CustomKeyStoreId"},
+		{"random, long store", kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1), CustomKeyStoreID: strings.Repeat("i", 257)}, kms.CodeValidation, "customKeyStoreId"},
 	}
 	for _, op := range []*kms.Operation{kms.OpDeleteCustomKeyStore, kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore} {
 		rows = append(rows,

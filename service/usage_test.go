@@ -238,15 +238,15 @@ func TestWriteUsageConflicts(t *testing.T) {
 		"another node writes": {func(t *testing.T, p *pair, _ string) { writeUsageOn(t, p.second) }, false, []string{"Decrypt", "Encrypt"}},
 		"the proposal fails":  {func(*testing.T, *pair, string) {}, true, nil},
 		"the key is destroyed": {func(t *testing.T, p *pair, key string) {
-			p.schedule(t, key, 7)
+			p.scheduleDeletion(t, key, 7)
 			p.Advance(8 * days)
 			p.runDue(t, p.second)
 		}, false, nil},
-		"a deletion is planned": {func(t *testing.T, p *pair, key string) { p.schedule(t, key, 7) }, false, []string{"Decrypt", "Encrypt"}},
+		"a deletion is planned": {func(t *testing.T, p *pair, key string) { p.scheduleDeletion(t, key, 7) }, false, []string{"Decrypt", "Encrypt"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t)
-			before := p.recordsOfUsers(t)
+			before := recordsOfUsers(t, p)
 			key := p.CreateKey(p.alice)
 			ciphertext := p.encrypt(t, p.alice, key, message, nil)
 			if name != "nothing" {
@@ -334,7 +334,7 @@ func TestUnreadableUsage(t *testing.T) {
 	for _, key := range keys {
 		p.on(t, kms.OpGenerateDataKey, &kms.GenerateDataKeyRequest{KeyID: key, KeySpec: kms.DataKeyAES256})
 	}
-	p.schedule(t, keys[1], 7)
+	p.scheduleDeletion(t, keys[1], 7)
 	writeUsageOn(t, p.second)
 	for i, key := range keys {
 		u := p.record(t, p.Node, key)
@@ -373,7 +373,7 @@ func TestCallersAreTheLatest(t *testing.T) {
 }
 
 // recordsOfUsers returns the records that there are once the use of the access keys is written.
-func (p *pair) recordsOfUsers(t *testing.T) map[string]bool {
+func recordsOfUsers(t *testing.T, p *pair) map[string]bool {
 	t.Helper()
 	for _, who := range []servicetest.Credentials{p.alice, p.Root} {
 		p.must(t, who, kms.OpGetCallerIdentity, &kms.Empty{})
@@ -385,9 +385,9 @@ func (p *pair) recordsOfUsers(t *testing.T) map[string]bool {
 // A key that is destroyed while its use is written gets no record of it.
 func TestUsageOfAKeyThatGoes(t *testing.T) {
 	p := newPair(t)
-	before := p.recordsOfUsers(t)
+	before := recordsOfUsers(t, p)
 	key := p.CreateKey(p.alice)
-	p.schedule(t, key, 7)
+	p.scheduleDeletion(t, key, 7)
 	p.Advance(8 * days)
 	keyOn(t, p.Node, key).NoteUse("Encrypt", p.State().LogTime(), "arn:aws:iam::"+aliceID+":root", "r", [16]byte{1})
 	var once sync.Once

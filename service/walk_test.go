@@ -23,8 +23,6 @@ func want(t *testing.T, what string, err error, code kms.Code) {
 	}
 }
 
-func ptr[T any](v T) *T { return &v }
-
 // world is a cluster of one node with two tenants.
 type world struct {
 	*servicetest.Cluster
