@@ -51,8 +51,8 @@ func TestNothingSecretIsShown(t *testing.T) {
 			var refusals []byte
 			stranger := servicetest.Credentials{AccessKeyID: f.Root.AccessKeyID, Secret: "canary of a secret that is wrong"}
 			malformed := w.make(op, request, true)
-			if canary := base64.StdEncoding.EncodeToString([]byte(message)); malformed.Body != nil && w.door != "rest" {
-				malformed = newRequest(malformed.Method, malformed.URL.String(), `{"Nonsense":"`+message+`","More":"`+canary+`"}`+canary) // names of members are told, values never
+			if canary := base64.StdEncoding.EncodeToString([]byte(servicetest.Message)); malformed.Body != nil && w.door != "rest" {
+				malformed = newRequest(malformed.Method, malformed.URL.String(), `{"Nonsense":"`+servicetest.Message+`","More":"`+canary+`"}`+canary) // names of members are told, values never
 				malformed.Header.Set("X-Amz-Target", "TrentService."+op.Name)
 			}
 			bearer := w.make(op, request, false)
@@ -69,16 +69,16 @@ func TestNothingSecretIsShown(t *testing.T) {
 				}
 			}
 			g := newFront(t)
-			typed := rights[op].request(g.topic(t, g.Root, op, "alias/a"))
+			typed := servicetest.ValidRequests[op].Request(g.NewSubject(t, g.Root, op, "alias/a"))
 			answer, err := g.Do(g.Root, op, typed) // what doors encode is known by its type here
-			want(t, op.Name, err, verdictOn(op))
-			secrets := append(append(f.secrets(request), g.secrets(typed, answer)...), stranger.Secret, message)
+			servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
+			secrets := append(append(f.secrets(request), g.secrets(typed, answer)...), stranger.Secret, servicetest.Message)
 			slices.Sort(secrets)
 			texts := map[string][]byte{"the audit records": slices.Concat(f.Lines(), g.Lines()), "the log": slices.Concat(f.log.Bytes(), g.log.Bytes()), "a refusal": refusals}
 			for _, secret := range slices.Compact(secrets) {
 				looked++
 				for where, text := range texts {
-					if shows(text, secret) {
+					if servicetest.Shows(text, secret) {
 						t.Errorf("%s by %s: %s show %q", op.Name, w.door, where, secret)
 					}
 				}
@@ -101,7 +101,7 @@ func TestPanicsShowNothing(t *testing.T) {
 			continue
 		}
 		w := restWay(rt)
-		request := asRouteTakes(rt, requests("k", "alias/a", []byte("canary of a ciphertext"))[rt.Operation])
+		request := asRouteTakes(rt, servicetest.Requests("k", "alias/a", []byte("canary of a ciphertext"))[rt.Operation])
 		if request == nil {
 			continue
 		}
@@ -111,8 +111,8 @@ func TestPanicsShowNothing(t *testing.T) {
 		if a.status != http.StatusInternalServerError || !strings.Contains(string(a.body), door.RequestID(recorded(a.header))) {
 			t.Errorf("%s: %d %s", rt.Name, a.status, a.body)
 		}
-		for _, secret := range append(f.secrets(request), "canary of a token", message) {
-			if shows(a.body, secret) || shows(f.log.Bytes(), secret) {
+		for _, secret := range append(f.secrets(request), "canary of a token", servicetest.Message) {
+			if servicetest.Shows(a.body, secret) || servicetest.Shows(f.log.Bytes(), secret) {
 				t.Errorf("%s: a panic shows %q", rt.Name, secret)
 			}
 		}

@@ -19,7 +19,7 @@ const aKey = "00000000-0000-4000-8000-000000000001"
 
 // particular are values that mean something to the members of a name.
 var particular = map[string][]string{
-	"KeyID":               {"alias/a", "arn:aws:kms:" + firstRegion + ":" + aliceID + ":alias/a", "arn:aws-cn:kms:" + firstRegion + ":" + aliceID + ":key/" + aKey, "arn:aws:kms:mars-1:" + aliceID + ":key/" + aKey},
+	"KeyID":               {"alias/a", "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":alias/a", "arn:aws-cn:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + aKey, "arn:aws:kms:mars-1:" + servicetest.AliceID + ":key/" + aKey},
 	"TargetKeyID":         {"alias/b"},
 	"AliasName":           {"alias/aws/x", "alias/"},
 	"KeySpec":             {"SM2", "RSA_2048"},
@@ -35,10 +35,10 @@ var particular = map[string][]string{
 	"ImportType":          {"NEW_KEY_MATERIAL"},
 	"Policy":              {"{}"},
 	"PolicyDocument":      {"{}"},
-	"PolicyARN":           {"arn:aws:iam::" + bobID + ":policy/p"},
-	"PermissionsBoundary": {"arn:aws:iam::" + bobID + ":policy/p"},
-	"RoleARN":             {"arn:aws:iam::" + aliceID + ":user/u"},
-	"RetiringPrincipal":   {"arn:aws-cn:iam::" + aliceID + ":root"},
+	"PolicyARN":           {"arn:aws:iam::" + servicetest.BobID + ":policy/p"},
+	"PermissionsBoundary": {"arn:aws:iam::" + servicetest.BobID + ":policy/p"},
+	"RoleARN":             {"arn:aws:iam::" + servicetest.AliceID + ":user/u"},
+	"RetiringPrincipal":   {"arn:aws-cn:iam::" + servicetest.AliceID + ":root"},
 	"Name":                {kms.RootName},
 	"Path":                {"/", "//"},
 	"StartTime":           {"2030-01-02T03:04:05Z"},
@@ -161,14 +161,14 @@ type member struct {
 // What each operation refuses in a request stands in testdata/refusals.txt: what is wrong with one member, in the order in
 // which it is told when several are wrong, and, further in, what is told of two members together only.
 func TestRefusalsOfRequests(t *testing.T) {
-	w := newWorld(t, servicetest.Options{Regions: twoRegions.Regions})
-	all := requests(aKey, "alias/a", w.encrypt(t, w.alice, w.CreateKey(w.alice), "p", nil))
+	w := newWorld(t, servicetest.Options{Regions: servicetest.TwoRegions.Regions})
+	all := servicetest.Requests(aKey, "alias/a", w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "p", nil))
 	w.CheckOnly()
 	var text strings.Builder
 	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
 		right := rightOf(t, all, op)
 		mend(right)
-		who := w.alice
+		who := w.Alice
 		if op.Resource == kms.ResourceCluster {
 			who = w.Root
 		}

@@ -25,30 +25,30 @@ type trial struct {
 	operator string
 	yes, no  string // values with which the condition holds, or does not; blanks separate several
 	op       *kms.Operation
-	edit     func(w *world, s *topic, request any)  // of the request that is right for the operation
-	prepare  func(t *testing.T, w *world, s *topic) // nil: nothing
-	call     func(*gate.Call)                       // of the call; nil: nothing
-	spec     *kms.CreateKeyRequest                  // instead of the operation's
-	actions  string                                 // that have the condition, instead of the operation's
-	free     string                                 // actions that are allowed without it
+	edit     func(w *world, s *servicetest.Subject, request any)  // of the request that is right for the operation
+	prepare  func(t *testing.T, w *world, s *servicetest.Subject) // nil: nothing
+	call     func(*gate.Call)                                     // of the call; nil: nothing
+	spec     *kms.CreateKeyRequest                                // instead of the operation's
+	actions  string                                               // that have the condition, instead of the operation's
+	free     string                                               // actions that are allowed without it
 }
 
 func (x trial) condition(values string) string {
 	return `{"` + x.operator + `":{"` + x.key + `":["` + strings.Join(strings.Fields(values), `","`) + `"]}}`
 }
 
-func tagged(t *testing.T, w *world, s *topic) {
-	w.must(t, w.alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: s.id, Tags: map[string]string{"Team": "blue"}})
+func tagged(t *testing.T, w *world, s *servicetest.Subject) {
+	w.Must(t, w.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: s.ID, Tags: map[string]string{"Team": "blue"}})
 }
 
-func withContext(context map[string]string) func(*world, *topic, any) {
-	return func(_ *world, _ *topic, request any) {
+func withContext(context map[string]string) func(*world, *servicetest.Subject, any) {
+	return func(_ *world, _ *servicetest.Subject, request any) {
 		request.(*kms.EncryptRequest).EncryptionContext = context
 	}
 }
 
-func constrained(subset bool) func(*world, *topic, any) {
-	return func(_ *world, _ *topic, request any) {
+func constrained(subset bool) func(*world, *servicetest.Subject, any) {
+	return func(_ *world, _ *servicetest.Subject, request any) {
 		q, context := request.(*kms.CreateGrantRequest), map[string]string{"App": "shop"}
 		q.Operations, q.Constraints = []kms.GrantOperation{"Encrypt", "Decrypt"}, &kms.GrantConstraints{EncryptionContextEquals: context}
 		if subset {
@@ -57,15 +57,17 @@ func constrained(subset bool) func(*world, *topic, any) {
 	}
 }
 
-func byAlias(_ *world, s *topic, request any) { request.(*kms.EncryptRequest).KeyID = s.alias }
+func byAlias(_ *world, s *servicetest.Subject, request any) {
+	request.(*kms.EncryptRequest).KeyID = s.Alias
+}
 
 func overTLS(c *gate.Call) { c.TLS = true }
 
 var shopContext = map[string]string{"App": "shop", "Stage": "test"}
 
 var trials = []trial{
-	{key: "aws:PrincipalArn", operator: "ArnEquals", yes: "arn:aws:iam::" + aliceID + ":user/carl", no: aliceRoot, op: kms.OpDescribeKey},
-	{key: "aws:PrincipalAccount", operator: "StringEquals", yes: aliceID, no: bobID, op: kms.OpDescribeKey},
+	{key: "aws:PrincipalArn", operator: "ArnEquals", yes: "arn:aws:iam::" + servicetest.AliceID + ":user/carl", no: servicetest.AliceRoot, op: kms.OpDescribeKey},
+	{key: "aws:PrincipalAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID, op: kms.OpDescribeKey},
 	{key: "aws:PrincipalType", operator: "StringEquals", yes: "User", no: "Account", op: kms.OpDescribeKey},
 	{key: "aws:username", operator: "StringEquals", yes: "carl", no: "dora", op: kms.OpDescribeKey},
 	{key: "aws:PrincipalTag/Team", operator: "StringEquals", yes: "blue", no: "red", op: kms.OpDescribeKey},
@@ -85,11 +87,11 @@ var trials = []trial{
 	{key: "aws:SecureTransport", operator: "Bool", yes: "true", no: "false", op: kms.OpEncrypt, call: overTLS},
 	{key: "aws:MultiFactorAuthPresent", operator: "Bool", yes: "false", no: "true", op: kms.OpDescribeKey},
 	{key: "aws:UserAgent", operator: "StringEquals", yes: "servicetest", no: "curl", op: kms.OpDescribeKey},
-	{key: "aws:RequestedRegion", operator: "StringEquals", yes: firstRegion, no: secondRegion, op: kms.OpDescribeKey},
-	{key: "aws:RequestedRegion", operator: "StringEquals", yes: secondRegion, no: firstRegion, op: kms.OpReplicateKey, actions: "kms:CreateKey", free: "kms:ReplicateKey"},
-	{key: "aws:ResourceAccount", operator: "StringEquals", yes: aliceID, no: bobID, op: kms.OpDescribeKey},
+	{key: "aws:RequestedRegion", operator: "StringEquals", yes: servicetest.FirstRegion, no: servicetest.SecondRegion, op: kms.OpDescribeKey},
+	{key: "aws:RequestedRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion, op: kms.OpReplicateKey, actions: "kms:CreateKey", free: "kms:ReplicateKey"},
+	{key: "aws:ResourceAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID, op: kms.OpDescribeKey},
 
-	{key: "kms:CallerAccount", operator: "StringEquals", yes: aliceID, no: bobID, op: kms.OpEncrypt},
+	{key: "kms:CallerAccount", operator: "StringEquals", yes: servicetest.AliceID, no: servicetest.BobID, op: kms.OpEncrypt},
 	{key: "kms:ViaService", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:KeySpec", operator: "StringEquals", yes: "SYMMETRIC_DEFAULT", no: "RSA_2048", op: kms.OpEncrypt},
 	{key: "kms:KeySpec", operator: "StringEquals", yes: "SYMMETRIC_DEFAULT", no: "RSA_2048", op: kms.OpCreateKey, free: "kms:TagResource"},
@@ -98,13 +100,13 @@ var trials = []trial{
 	{key: "kms:KeyUsage", operator: "StringEquals", yes: "ENCRYPT_DECRYPT", no: "SIGN_VERIFY", op: kms.OpCreateKey, free: "kms:TagResource"},
 	{key: "kms:CustomerMasterKeyUsage", operator: "StringEquals", yes: "SIGN_VERIFY", no: "ENCRYPT_DECRYPT", op: kms.OpSign},
 	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "AWS_KMS", no: "EXTERNAL", op: kms.OpDescribeKey},
-	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "EXTERNAL", no: "AWS_KMS", op: kms.OpDescribeKey, spec: externalKey},
+	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "EXTERNAL", no: "AWS_KMS", op: kms.OpDescribeKey, spec: servicetest.ExternalKey},
 	{key: "kms:KeyOrigin", operator: "StringEquals", yes: "AWS_KMS", no: "EXTERNAL", op: kms.OpCreateKey, free: "kms:TagResource"},
 	{key: "kms:MultiRegion", operator: "Bool", yes: "false", no: "true", op: kms.OpDescribeKey},
-	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpDescribeKey, spec: regionalKey},
-	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *topic, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
-	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpDescribeKey, spec: regionalKey},
-	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *topic, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
+	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpDescribeKey, spec: servicetest.RegionalKey},
+	{key: "kms:MultiRegion", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
+	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpDescribeKey, spec: servicetest.RegionalKey},
+	{key: "kms:MultiRegionKeyType", operator: "StringEquals", yes: "PRIMARY", no: "REPLICA", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateKeyRequest).MultiRegion = true }},
 	{key: "kms:RequestAlias", operator: "StringLike", yes: "alias/trial-*", no: "alias/other", op: kms.OpEncrypt, edit: byAlias},
 	{key: "kms:RequestAlias", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:ResourceAliases", operator: "ForAnyValue:StringLike", yes: "alias/trial-*", no: "alias/other", op: kms.OpEncrypt},
@@ -122,18 +124,18 @@ var trials = []trial{
 	{key: "kms:EncryptionAlgorithm", operator: "StringEquals", yes: "SYMMETRIC_DEFAULT", no: "RSAES_OAEP_SHA_256", op: kms.OpGenerateDataKeyPair},
 	{key: "kms:ReEncryptOnSameKey", operator: "Bool", yes: "true", no: "false", op: kms.OpReEncrypt, actions: "kms:ReEncrypt*"},
 	{key: "kms:ReEncryptOnSameKey", operator: "Bool", yes: "true", no: "false", op: kms.OpReEncrypt, actions: "kms:ReEncryptFrom", free: "kms:ReEncryptTo",
-		edit: func(_ *world, s *topic, q any) { q.(*kms.ReEncryptRequest).SourceKeyID = s.alias }},
+		edit: func(_ *world, s *servicetest.Subject, q any) { q.(*kms.ReEncryptRequest).SourceKeyID = s.Alias }},
 	{key: "kms:ReEncryptOnSameKey", operator: "Bool", yes: "false", no: "true", op: kms.OpReEncrypt, actions: "kms:ReEncrypt*",
-		edit: func(w *world, _ *topic, q any) { q.(*kms.ReEncryptRequest).KeyID = w.CreateKey(w.alice) }},
+		edit: func(w *world, _ *servicetest.Subject, q any) { q.(*kms.ReEncryptRequest).KeyID = w.CreateKey(w.Alice) }},
 	{key: "kms:ReEncryptOnSameKey", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:DataKeyPairSpec", operator: "StringEquals", yes: "ECC_NIST_P256", no: "ECC_NIST_P384", op: kms.OpGenerateDataKeyPair},
 	{key: "kms:DataKeyPairSpec", operator: "StringEquals", yes: "ECC_NIST_P384", no: "ECC_NIST_P256", op: kms.OpGenerateDataKeyPairWithoutPlaintext},
 	{key: "kms:SigningAlgorithm", operator: "StringEquals", yes: "ECDSA_SHA_256", no: "ECDSA_SHA_384", op: kms.OpSign},
 	{key: "kms:SigningAlgorithm", operator: "StringEquals", yes: "ECDSA_SHA_256", no: "ECDSA_SHA_384", op: kms.OpVerify},
 	{key: "kms:MessageType", operator: "StringEquals", yes: "RAW", no: "DIGEST", op: kms.OpSign},
-	{key: "kms:MessageType", operator: "StringEquals", yes: "DIGEST", no: "RAW", op: kms.OpSign, edit: func(_ *world, _ *topic, request any) {
+	{key: "kms:MessageType", operator: "StringEquals", yes: "DIGEST", no: "RAW", op: kms.OpSign, edit: func(_ *world, _ *servicetest.Subject, request any) {
 		q := request.(*kms.SignRequest)
-		q.MessageType, q.Message = "DIGEST", digestOf(kms.ECDSASHA256, q.Message)
+		q.MessageType, q.Message = "DIGEST", servicetest.DigestOf(kms.ECDSASHA256, q.Message)
 	}},
 	{key: "kms:MessageType", operator: "StringEquals", yes: "RAW", no: "DIGEST", op: kms.OpVerify},
 	{key: "kms:MacAlgorithm", operator: "StringEquals", yes: "HMAC_SHA_256", no: "HMAC_SHA_512", op: kms.OpGenerateMac},
@@ -145,32 +147,40 @@ var trials = []trial{
 	{key: "kms:GrantConstraintType", operator: "StringEquals", yes: "EncryptionContextEquals", no: "EncryptionContextSubset", op: kms.OpCreateGrant, edit: constrained(false)},
 	{key: "kms:GrantConstraintType", operator: "StringEquals", yes: "EncryptionContextSubset", no: "EncryptionContextEquals", op: kms.OpCreateGrant, edit: constrained(true)},
 	{key: "kms:GrantConstraintType", operator: "Null", yes: "true", no: "false", op: kms.OpCreateGrant},
-	{key: "kms:GranteePrincipal", operator: "StringEquals", yes: bobRoot, no: aliceRoot, op: kms.OpCreateGrant},
-	{key: "kms:RetiringPrincipal", operator: "StringEquals", yes: aliceRoot, no: bobRoot, op: kms.OpCreateGrant},
-	{key: "kms:RetiringPrincipal", operator: "Null", yes: "true", no: "false", op: kms.OpCreateGrant, edit: func(_ *world, _ *topic, q any) { q.(*kms.CreateGrantRequest).RetiringPrincipal = "" }},
+	{key: "kms:GranteePrincipal", operator: "StringEquals", yes: servicetest.BobRoot, no: servicetest.AliceRoot, op: kms.OpCreateGrant},
+	{key: "kms:RetiringPrincipal", operator: "StringEquals", yes: servicetest.AliceRoot, no: servicetest.BobRoot, op: kms.OpCreateGrant},
+	{key: "kms:RetiringPrincipal", operator: "Null", yes: "true", no: "false", op: kms.OpCreateGrant, edit: func(_ *world, _ *servicetest.Subject, q any) { q.(*kms.CreateGrantRequest).RetiringPrincipal = "" }},
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpCreateGrant},
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpListGrants},
 	{key: "kms:GrantIsForAWSResource", operator: "Bool", yes: "false", no: "true", op: kms.OpRevokeGrant},
 
 	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "365", no: "366", op: kms.OpEnableKeyRotation},
-	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "90", no: "91", op: kms.OpEnableKeyRotation, edit: func(_ *world, _ *topic, q any) { q.(*kms.EnableKeyRotationRequest).RotationPeriodInDays = new(90) }},
+	{key: "kms:RotationPeriodInDays", operator: "NumericGreaterThanEquals", yes: "90", no: "91", op: kms.OpEnableKeyRotation, edit: func(_ *world, _ *servicetest.Subject, q any) {
+		q.(*kms.EnableKeyRotationRequest).RotationPeriodInDays = new(90)
+	}},
 	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "7", no: "8", op: kms.OpScheduleKeyDeletion},
-	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "30", no: "31", op: kms.OpScheduleKeyDeletion, edit: func(_ *world, _ *topic, q any) { q.(*kms.ScheduleKeyDeletionRequest).PendingWindowInDays = nil }},
+	{key: "kms:ScheduleKeyDeletionPendingWindowInDays", operator: "NumericGreaterThanEquals", yes: "30", no: "31", op: kms.OpScheduleKeyDeletion, edit: func(_ *world, _ *servicetest.Subject, q any) {
+		q.(*kms.ScheduleKeyDeletionRequest).PendingWindowInDays = nil
+	}},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "NumericLessThan", yes: "1", no: "0", op: kms.OpScheduleKeyDeletion},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "NumericGreaterThanEquals", yes: "0", no: "1", op: kms.OpDisableKey},
 	{key: "kms:TrailingDaysWithoutKeyUsage", operator: "Null", yes: "true", no: "false", op: kms.OpEncrypt},
 	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "false", no: "true", op: kms.OpPutKeyPolicy},
-	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpPutKeyPolicy, edit: func(_ *world, _ *topic, q any) { q.(*kms.PutKeyPolicyRequest).BypassPolicyLockoutSafetyCheck = true }},
-	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *topic, q any) { q.(*kms.CreateKeyRequest).BypassPolicyLockoutSafetyCheck = true }},
+	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpPutKeyPolicy, edit: func(_ *world, _ *servicetest.Subject, q any) {
+		q.(*kms.PutKeyPolicyRequest).BypassPolicyLockoutSafetyCheck = true
+	}},
+	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "true", no: "false", op: kms.OpCreateKey, free: "kms:TagResource", edit: func(_ *world, _ *servicetest.Subject, q any) {
+		q.(*kms.CreateKeyRequest).BypassPolicyLockoutSafetyCheck = true
+	}},
 	{key: "kms:BypassPolicyLockoutSafetyCheck", operator: "Bool", yes: "false", no: "true", op: kms.OpReplicateKey, free: "kms:CreateKey"},
-	{key: "kms:ReplicaRegion", operator: "StringEquals", yes: secondRegion, no: firstRegion, op: kms.OpReplicateKey, free: "kms:CreateKey"},
-	{key: "kms:PrimaryRegion", operator: "StringEquals", yes: secondRegion, no: firstRegion, op: kms.OpUpdatePrimaryRegion},
+	{key: "kms:ReplicaRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion, op: kms.OpReplicateKey, free: "kms:CreateKey"},
+	{key: "kms:PrimaryRegion", operator: "StringEquals", yes: servicetest.SecondRegion, no: servicetest.FirstRegion, op: kms.OpUpdatePrimaryRegion},
 	{key: "kms:WrappingAlgorithm", operator: "StringEquals", yes: "RSAES_OAEP_SHA_256", no: "RSAES_OAEP_SHA_1", op: kms.OpGetParametersForImport},
 	{key: "kms:WrappingKeySpec", operator: "StringEquals", yes: "RSA_2048", no: "RSA_4096", op: kms.OpGetParametersForImport},
 	{key: "kms:ExpirationModel", operator: "StringEquals", yes: "KEY_MATERIAL_DOES_NOT_EXPIRE", no: "KEY_MATERIAL_EXPIRES", op: kms.OpImportKeyMaterial},
-	{key: "kms:ValidTo", operator: "DateLessThan", yes: "9000-01-01T00:00:00Z", no: "2020-01-01T00:00:00Z", op: kms.OpImportKeyMaterial, edit: func(w *world, _ *topic, request any) {
+	{key: "kms:ValidTo", operator: "DateLessThan", yes: "9000-01-01T00:00:00Z", no: "2020-01-01T00:00:00Z", op: kms.OpImportKeyMaterial, edit: func(w *world, _ *servicetest.Subject, request any) {
 		q := request.(*kms.ImportKeyMaterialRequest)
-		q.ExpirationModel, q.ValidTo = kms.MaterialExpires, w.after(24*time.Hour)
+		q.ExpirationModel, q.ValidTo = kms.MaterialExpires, w.After(24*time.Hour)
 	}},
 }
 
@@ -224,7 +234,7 @@ func TestEveryConditionKeyIsTried(t *testing.T) {
 		if inPage[name] == "" && untried[name] == "" {
 			t.Errorf("%s is not in docs/reference/access.md", name)
 		}
-		d, err := policy.Parse(policy.IdentityPolicy, string(permit("kms:*", "*", `{"Null":{"`+cmp.Or(inPage[name], name)+`":"true"}}`)))
+		d, err := policy.Parse(policy.IdentityPolicy, string(servicetest.Permit("kms:*", "*", `{"Null":{"`+cmp.Or(inPage[name], name)+`":"true"}}`)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -246,15 +256,15 @@ func family(key string) string {
 // A real request is allowed where the condition holds, and denied where it does not; where a Deny statement has the
 // condition it is the other way round.
 func TestConditions(t *testing.T) {
-	w := newWorld(t, twoRegions)
-	carl := w.member(t, w.alice, "carl", "")
-	w.must(t, w.alice, kms.OpTagUser, &kms.TagIdentityRequest{Name: "carl", Tags: map[string]string{"Team": "blue"}})
+	w := newWorld(t, servicetest.TwoRegions)
+	carl := w.NewUserOf(t, w.Alice, "carl", "")
+	w.Must(t, w.Alice, kms.OpTagUser, &kms.TagIdentityRequest{Name: "carl", Tags: map[string]string{"Team": "blue"}})
 	for i, x := range trials {
 		name := fmt.Sprintf("%s %s of %s", x.operator, x.key, x.op.Name)
 		s := w.topicOf(t, x, fmt.Sprintf("alias/trial-%d", i))
-		request := rights[x.op].request(s)
+		request := servicetest.ValidRequests[x.op].Request(s)
 		if q, ok := request.(*kms.PutKeyPolicyRequest); ok {
-			q.Policy = defaultPolicy(aliceID)
+			q.Policy = servicetest.DefaultPolicy(servicetest.AliceID)
 		}
 		if x.edit != nil {
 			x.edit(w, s, request)
@@ -276,14 +286,14 @@ func TestConditions(t *testing.T) {
 			policy kms.PolicyDocument
 			code   kms.Code
 		}{
-			{rules(rule("Allow", actions, "*", x.condition(x.no)), rule("Allow", free, "*")), kms.CodeAccessDenied},
-			{rules(rule("Allow", "kms:*", "*"), rule("Deny", actions, "*", x.condition(x.yes))), kms.CodeAccessDenied},
-			{rules(rule("Allow", actions, "*", x.condition(x.yes)), rule("Allow", free, "*"), rule("Deny", actions, "*", x.condition(strings.Fields(x.no)[0]))), ""},
+			{servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.no)), servicetest.Statement("Allow", free, "*")), kms.CodeAccessDenied},
+			{servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"), servicetest.Statement("Deny", actions, "*", x.condition(x.yes))), kms.CodeAccessDenied},
+			{servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.yes)), servicetest.Statement("Allow", free, "*"), servicetest.Statement("Deny", actions, "*", x.condition(strings.Fields(x.no)[0]))), ""},
 		} {
 			if one.code == "" && strings.HasPrefix(x.operator, "For") { // several values: the Deny would meet others
-				one.policy = rules(rule("Allow", actions, "*", x.condition(x.yes)), rule("Allow", free, "*"))
+				one.policy = servicetest.Policy(servicetest.Statement("Allow", actions, "*", x.condition(x.yes)), servicetest.Statement("Allow", free, "*"))
 			}
-			w.inline(t, w.alice, kms.OpPutUserPolicy, "carl", one.policy)
+			w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", one.policy)
 			if err := do(); kms.CodeOf(err) != one.code {
 				t.Errorf("%s: %v, want %q with %s", name, err, one.code, one.policy)
 			}
@@ -292,12 +302,12 @@ func TestConditions(t *testing.T) {
 }
 
 // topicOf is topic with the trial's own kind of key and preparation.
-func (w *world) topicOf(t *testing.T, x trial, alias string) *topic {
+func (w *world) topicOf(t *testing.T, x trial, alias string) *servicetest.Subject {
 	t.Helper()
-	s := w.topic(t, w.alice, x.op, alias)
+	s := w.NewSubject(t, w.Alice, x.op, alias)
 	if x.spec != nil {
-		s.id = w.make(t, w.alice, x.spec).KeyID
-		s.name = s.id
+		s.ID = w.NewKey(t, w.Alice, x.spec).KeyID
+		s.Name = s.ID
 	}
 	if x.prepare != nil {
 		x.prepare(t, w, s)
@@ -308,9 +318,9 @@ func (w *world) topicOf(t *testing.T, x trial, alias string) *topic {
 // The same conditions decide in key policies.
 func TestConditionsOfKeyPolicies(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	dora, key := w.member(t, w.bob, "dora", permit("kms:*", "*")), w.CreateKey(w.alice)
+	dora, key := w.NewUserOf(t, w.Bob, "dora", servicetest.Permit("kms:*", "*")), w.CreateKey(w.Alice)
 	encrypt := func(context map[string]string) error {
-		_, err := w.Do(dora, kms.OpEncrypt, &kms.EncryptRequest{KeyID: keyARN(key), Plaintext: []byte("p"), EncryptionContext: context})
+		_, err := w.Do(dora, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.KeyARN(key), Plaintext: []byte("p"), EncryptionContext: context})
 		return err
 	}
 	for _, row := range []struct {
@@ -318,9 +328,9 @@ func TestConditionsOfKeyPolicies(t *testing.T) {
 		context   map[string]string
 		code      kms.Code
 	}{
-		{`{"StringEquals":{"kms:CallerAccount":"` + bobID + `"}}`, nil, ""},
-		{`{"StringEquals":{"kms:CallerAccount":"` + aliceID + `"}}`, nil, kms.CodeAccessDenied},
-		{`{"StringEquals":{"aws:ResourceAccount":"` + aliceID + `"}}`, nil, ""},
+		{`{"StringEquals":{"kms:CallerAccount":"` + servicetest.BobID + `"}}`, nil, ""},
+		{`{"StringEquals":{"kms:CallerAccount":"` + servicetest.AliceID + `"}}`, nil, kms.CodeAccessDenied},
+		{`{"StringEquals":{"aws:ResourceAccount":"` + servicetest.AliceID + `"}}`, nil, ""},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, shopContext, ""},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, map[string]string{"app": "shop"}, ""},
 		// Of two spellings the one that the policy has counts.
@@ -330,17 +340,17 @@ func TestConditionsOfKeyPolicies(t *testing.T) {
 		{`{"ArnLike":{"aws:PrincipalArn":"arn:aws:iam::*:user/dora"}}`, nil, ""},
 		{`{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`, nil, kms.CodeAccessDenied},
 	} {
-		w.repolice(t, key, delegating(lets("*", "kms:Encrypt", row.condition)))
-		want(t, fmt.Sprint(row.condition, row.context), encrypt(row.context), row.code)
+		w.PutKeyPolicy(t, key, servicetest.Delegating(servicetest.AllowTo("*", "kms:Encrypt", row.condition)))
+		servicetest.Want(t, fmt.Sprint(row.condition, row.context), encrypt(row.context), row.code)
 	}
 }
 
 // Of a re-encryption each key is asked about with its own algorithm and context.
 func TestReEncryptionHasTwoConditions(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	carl := w.member(t, w.alice, "carl", "")
-	asymmetric := w.make(t, w.alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
-	a := w.must(t, w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: asymmetric, Plaintext: []byte("p"), EncryptionAlgorithm: kms.RSAESOAEPSHA256}).(*kms.EncryptAnswer)
+	carl := w.NewUserOf(t, w.Alice, "carl", "")
+	asymmetric := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
+	a := w.Must(t, w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: asymmetric, Plaintext: []byte("p"), EncryptionAlgorithm: kms.RSAESOAEPSHA256}).(*kms.EncryptAnswer)
 	for i, row := range []struct {
 		from, to string
 		code     kms.Code
@@ -350,20 +360,20 @@ func TestReEncryptionHasTwoConditions(t *testing.T) {
 		{`{"Null":{"kms:ViaService":"true"}}`, `{"StringEquals":{"kms:EncryptionAlgorithm":"RSAES_OAEP_SHA_256"}}`, kms.CodeAccessDenied},
 		{`{"StringEquals":{"kms:EncryptionContext:App":"shop"}}`, `{"Null":{"kms:ViaService":"true"}}`, kms.CodeAccessDenied},
 	} {
-		w.inline(t, w.alice, kms.OpPutUserPolicy, "carl", rules(rule("Allow", "kms:ReEncryptFrom", "*", row.from), rule("Allow", "kms:ReEncryptTo", "*", row.to)))
-		for _, to := range []string{w.CreateKey(w.alice), fmt.Sprintf("alias/aws/made-%d", i)} { // the managed key is not there yet
+		w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:ReEncryptFrom", "*", row.from), servicetest.Statement("Allow", "kms:ReEncryptTo", "*", row.to)))
+		for _, to := range []string{w.CreateKey(w.Alice), fmt.Sprintf("alias/aws/made-%d", i)} { // the managed key is not there yet
 			if strings.Contains(row.to, "EncryptionContext") && strings.HasPrefix(to, "alias") {
 				continue // there is no telling what the context would be before the key is
 			}
 			_, err := w.Do(carl, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: to, SourceKeyID: asymmetric, CiphertextBlob: a.CiphertextBlob,
 				SourceEncryptionAlgorithm: kms.RSAESOAEPSHA256, DestinationEncryptionContext: shopContext})
-			want(t, fmt.Sprint(row, to), err, row.code)
+			servicetest.Want(t, fmt.Sprint(row, to), err, row.code)
 		}
 	}
-	w.inline(t, w.alice, kms.OpPutUserPolicy, "carl", rules(rule("Allow", "kms:ReEncryptFrom", "*"),
-		rule("Allow", "kms:ReEncryptTo", "*", `{"StringEquals":{"kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}`)))
+	w.PutInline(t, w.Alice, kms.OpPutUserPolicy, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:ReEncryptFrom", "*"),
+		servicetest.Statement("Allow", "kms:ReEncryptTo", "*", `{"StringEquals":{"kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}`)))
 	_, err := w.Do(carl, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: "alias/aws/made", SourceKeyID: asymmetric, CiphertextBlob: a.CiphertextBlob, SourceEncryptionAlgorithm: kms.RSAESOAEPSHA256})
-	want(t, "into a managed key that is made", err, "")
+	servicetest.Want(t, "into a managed key that is made", err, "")
 }
 
 // A key goes only when no member knows of a use in the days that a policy asks for.
@@ -377,22 +387,22 @@ func TestTrailingDaysWithoutKeyUsage(t *testing.T) {
 	}}
 	w = newWorld(t, o)
 	second := w.Cluster.Node(o)
-	carl := w.member(t, w.alice, "carl", permit("kms:DisableKey kms:ScheduleKeyDeletion", "*", `{"NumericGreaterThanEquals":{"kms:TrailingDaysWithoutKeyUsage":"30"}}`))
-	key := w.CreateKey(w.alice)
+	carl := w.NewUserOf(t, w.Alice, "carl", servicetest.Permit("kms:DisableKey kms:ScheduleKeyDeletion", "*", `{"NumericGreaterThanEquals":{"kms:TrailingDaysWithoutKeyUsage":"30"}}`))
+	key := w.CreateKey(w.Alice)
 	tries := func(what string, code kms.Code) {
 		t.Helper()
 		_, err := w.Do(carl, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-		want(t, what+": disable", err, code)
+		servicetest.Want(t, what+": disable", err, code)
 		_, err = w.Do(carl, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key})
-		want(t, what+": schedule deletion", err, code)
+		servicetest.Want(t, what+": schedule deletion", err, code)
 	}
 	tries("made today", kms.CodeAccessDenied)
 	w.Advance(30 * 24 * time.Hour)
-	w.encrypt(t, w.alice, key, message, nil)
+	w.Encrypt(t, w.Alice, key, servicetest.Message, nil)
 	tries("used today", kms.CodeAccessDenied)
 	w.Advance(29 * 24 * time.Hour)
-	_, err := second.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
-	want(t, "encrypt", err, "")
+	_, err := second.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	servicetest.Want(t, "encrypt", err, "")
 	w.Advance(2 * 24 * time.Hour)
 	tries("another member used it", kms.CodeAccessDenied)
 	w.Advance(28*24*time.Hour - time.Minute)
@@ -408,35 +418,35 @@ func TestTrailingDaysWithoutKeyUsage(t *testing.T) {
 func TestTrailingDaysOfOtherRequests(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	days := `{"NumericLessThan":{"kms:TrailingDaysWithoutKeyUsage":"30"}}`
-	carl := w.member(t, w.alice, "carl", rules(rule("Allow", "kms:*", "*"), rule("Deny", "kms:*", "*", days)))
+	carl := w.NewUserOf(t, w.Alice, "carl", servicetest.Policy(servicetest.Statement("Allow", "kms:*", "*"), servicetest.Statement("Deny", "kms:*", "*", days)))
 	key := w.CreateKey(carl)
-	want(t, "use", uses(w.Node, carl, key), "")
-	want(t, "use of a managed key that is made", uses(w.Node, carl, "alias/aws/days"), "")
-	want(t, "use of what is not there", uses(w.Node, carl, "alias/none"), kms.CodeNotFound)
-	_, err := w.Do(carl, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: delegating(bars("*", "kms:*", days))})
-	want(t, "create", err, "")
+	servicetest.Want(t, "use", servicetest.TryEncrypt(w.Node, carl, key), "")
+	servicetest.Want(t, "use of a managed key that is made", servicetest.TryEncrypt(w.Node, carl, "alias/aws/days"), "")
+	servicetest.Want(t, "use of what is not there", servicetest.TryEncrypt(w.Node, carl, "alias/none"), kms.CodeNotFound)
+	_, err := w.Do(carl, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: servicetest.Delegating(servicetest.DenyTo("*", "kms:*", days))})
+	servicetest.Want(t, "create", err, "")
 	_, err = w.Do(carl, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "disable", err, kms.CodeAccessDenied)
+	servicetest.Want(t, "disable", err, kms.CodeAccessDenied)
 }
 
 // What a session's role and tags say is the session's.
 func TestConditionsOfSessions(t *testing.T) {
-	w := newWorld(t, sessionOptions)
-	key := w.CreateKey(w.alice)
-	do := w.played(t, w.alice, "role", "")
-	w.must(t, w.alice, kms.OpTagRole, &kms.TagIdentityRequest{Name: "role", Tags: map[string]string{"Team": "blue"}})
+	w := newWorld(t, servicetest.SessionOptions)
+	key := w.CreateKey(w.Alice)
+	do := w.NewSession(t, w.Alice, "role", "")
+	w.Must(t, w.Alice, kms.OpTagRole, &kms.TagIdentityRequest{Name: "role", Tags: map[string]string{"Team": "blue"}})
 	for condition, code := range map[string]kms.Code{
-		`{"ArnEquals":{"aws:PrincipalArn":"` + iamARN(aliceID, "role/role") + `"}}`:  "",
-		`{"ArnEquals":{"aws:PrincipalArn":"` + iamARN(aliceID, "role/other") + `"}}`: kms.CodeAccessDenied,
-		`{"StringEquals":{"aws:PrincipalType":"AssumedRole"}}`:                       "",
-		`{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`:                          "",
-		`{"Null":{"aws:username":"true"}}`:                                           "",
-		`{"StringLike":{"aws:userid":"*:session"}}`:                                  "",
-		`{"DateGreaterThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:          "",
-		`{"DateLessThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:             kms.CodeAccessDenied,
+		`{"ArnEquals":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "role/role") + `"}}`:  "",
+		`{"ArnEquals":{"aws:PrincipalArn":"` + servicetest.IAMARN(servicetest.AliceID, "role/other") + `"}}`: kms.CodeAccessDenied,
+		`{"StringEquals":{"aws:PrincipalType":"AssumedRole"}}`:                                               "",
+		`{"StringEquals":{"aws:PrincipalTag/Team":"blue"}}`:                                                  "",
+		`{"Null":{"aws:username":"true"}}`:                                                                   "",
+		`{"StringLike":{"aws:userid":"*:session"}}`:                                                          "",
+		`{"DateGreaterThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:                                  "",
+		`{"DateLessThan":{"aws:TokenIssueTime":"2020-01-01T00:00:00Z"}}`:                                     kms.CodeAccessDenied,
 	} {
-		w.inline(t, w.alice, kms.OpPutRolePolicy, "role", permit("kms:DescribeKey", "*", condition))
+		w.PutInline(t, w.Alice, kms.OpPutRolePolicy, "role", servicetest.Permit("kms:DescribeKey", "*", condition))
 		_, err := do(kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
-		want(t, condition, err, code)
+		servicetest.Want(t, condition, err, code)
 	}
 }

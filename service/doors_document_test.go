@@ -59,7 +59,7 @@ func TestDocumentIsTrue(t *testing.T) {
 		}
 		a := f.ask(t, w, again(query, body), f.Root)
 		check("the owner", a)
-		if code := verdictOn(op); (code == "") != (a.status < 300) {
+		if code := servicetest.ExpectedCode(op); (code == "") != (a.status < 300) {
 			t.Errorf("%s: %d %s", what, a.status, a.body)
 		}
 

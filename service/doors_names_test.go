@@ -12,7 +12,7 @@ import (
 // rest asks the REST door as alice and wants a status and, in the body, a text.
 func (f *front) rest(t *testing.T, method, path, body string, status int, says string) {
 	t.Helper()
-	a := f.ask(t, way{sign: basic}, newRequest(method, path, body), f.alice)
+	a := f.ask(t, way{sign: basic}, newRequest(method, path, body), f.Alice)
 	if a.status != status || !strings.Contains(string(a.body), says) {
 		t.Errorf("%s %s: %d %s, want %d and %q", method, path, a.status, a.body, status, says)
 	}
@@ -21,11 +21,11 @@ func (f *front) rest(t *testing.T, method, path, body string, status int, says s
 // A path names an alias without "alias/" or as it is answered. Where both readings name one, nothing is changed.
 func TestAliasesAsTheyAreAnswered(t *testing.T) {
 	f := newFront(t)
-	key, other := f.CreateKey(f.alice), f.CreateKey(f.alice)
+	key, other := f.CreateKey(f.Alice), f.CreateKey(f.Alice)
 	create := func(name string) {
 		t.Helper()
-		_, err := f.Do(f.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: name, TargetKeyID: key})
-		want(t, name, err, "")
+		_, err := f.Do(f.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: name, TargetKeyID: key})
+		servicetest.Want(t, name, err, "")
 	}
 	const whole, twice, thrice = "/v1/aliases/alias%2Fteam%2Fapp", "/v1/aliases/alias%2Falias%2Fteam%2Fapp", "/v1/aliases/team%2Fapp"
 	to := `{"target_key_id":"` + other + `"}`
@@ -49,11 +49,11 @@ func TestAliasesAsTheyAreAnswered(t *testing.T) {
 // The REST door takes key ids in capital letters wherever it takes one; AWS KMS does not.
 func TestKeyIDsInCapitalLetters(t *testing.T) {
 	f := newFront(t)
-	id := f.CreateKey(f.alice)
+	id := f.CreateKey(f.Alice)
 	loud := strings.ToUpper(id)
 	for _, tt := range []struct{ method, path, body string }{
 		{"GET", "/v1/keys/" + loud, ""},
-		{"GET", "/v1/keys/arn:aws:kms:us-east-1:" + aliceID + ":key%2F" + loud, ""},
+		{"GET", "/v1/keys/arn:aws:kms:us-east-1:" + servicetest.AliceID + ":key%2F" + loud, ""},
 		{"POST", "/v1/keys/" + loud + "/encrypt", `{"plaintext":"aGk="}`},
 		{"GET", "/v1/aliases?key_id=" + loud, ""},
 		{"PUT", "/v1/aliases/a", `{"target_key_id":"` + loud + `"}`},
@@ -71,7 +71,7 @@ func TestKeyIDsInCapitalLetters(t *testing.T) {
 func TestLongMessagesAreSignedByTheirDigest(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	long := make([]byte, 4097)
-	w.judge(t, []verdict{
+	w.Judge(t, []servicetest.Verdict{
 		{"long", kms.OpSign, &kms.SignRequest{KeyID: "alias/a", Message: long, SigningAlgorithm: kms.ECDSASHA256}, kms.CodeValidation, "send the digest"},
 		{"long", kms.OpVerify, &kms.VerifyRequest{KeyID: "alias/a", Message: long, Signature: long[:64], SigningAlgorithm: kms.ECDSASHA256}, kms.CodeValidation, "message_type DIGEST"},
 		{"long", kms.OpGenerateMac, &kms.GenerateMacRequest{KeyID: "alias/a", Message: long, MacAlgorithm: kms.HMACSHA256}, kms.CodeValidation, "less than or equal to 4096"},

@@ -18,9 +18,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-
-	"github.com/lockstep-kms/lockstep/service/crypto"
-
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	awsedge "github.com/lockstep-kms/lockstep/api/aws"
@@ -32,6 +29,7 @@ import (
 	"github.com/lockstep-kms/lockstep/api/wire"
 	"github.com/lockstep-kms/lockstep/api/xks"
 	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/crypto"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
@@ -47,13 +45,13 @@ func newFront(t *testing.T) *front {
 	t.Helper()
 	f := &front{log: new(bytes.Buffer)}
 	logger := slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	f.world = newWorld(t, servicetest.Options{Regions: twoRegions.Regions, Logger: logger})
+	f.world = newWorld(t, servicetest.Options{Regions: servicetest.TwoRegions.Regions, Logger: logger})
 	f.door = door.New(door.Config{Logger: logger, Concurrency: 1})
 	router := f.door.Router()
 	router.Host(vaultHost).Handler(vault.New(vault.Config{Service: f.Service, Door: f.door}).Handler())
 	rest.New(rest.Config{Service: f.Service, Door: f.door}).Mount(router)
 	edge := awsedge.New(awsedge.Config{Service: f.Service, Door: f.door})
-	kmsDoor, query := awskms.New(edge), awsquery.New(edge, twoRegions.Regions)
+	kmsDoor, query := awskms.New(edge), awsquery.New(edge, servicetest.TwoRegions.Regions)
 	router.MatcherFunc(door.Path("/")).HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if len(q.Header["X-Amz-Target"]) > 0 {
 			kmsDoor.ServeHTTP(w, q)
@@ -61,7 +59,7 @@ func newFront(t *testing.T) *front {
 		}
 		query.ServeHTTP(w, q)
 	})
-	xks.New(xks.Config{Edge: edge, Regions: twoRegions.Regions}).Mount(router)
+	xks.New(xks.Config{Edge: edge, Regions: servicetest.TwoRegions.Regions}).Mount(router)
 	f.http = f.door.Handler(router)
 	return f
 }
@@ -218,7 +216,7 @@ func jsonWay(op *kms.Operation) way {
 	if op == kms.OpGetResources {
 		prefix, name = "ResourceGroupsTaggingAPI_20170126.", "tagging"
 	}
-	return way{door: "awskms", bad: kms.CodeInvalidRequest, sign: sigv4(name, firstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+	return way{door: "awskms", bad: kms.CodeInvalidRequest, sign: sigv4(name, servicetest.FirstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
 		body, _ := json.Marshal(awsMembers(op, reflect.ValueOf(request).Elem()))
 		if malformed {
 			body = []byte("no JSON")
@@ -290,7 +288,7 @@ func form(op *kms.Operation, request any) url.Values {
 
 func queryWay(service string) way {
 	version := map[string]string{"iam": "2010-05-08", "sts": "2011-06-15"}[service]
-	return way{door: service, bad: kms.CodeValidation, sign: sigv4(service, firstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+	return way{door: service, bad: kms.CodeValidation, sign: sigv4(service, servicetest.FirstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
 		all := form(op, request)
 		all.Set("Action", op.Name)
 		all.Set("Version", version)
@@ -305,7 +303,7 @@ func queryWay(service string) way {
 
 // xksWay makes the requests of AWS KMS to its external key store.
 func xksWay(op *kms.Operation) way {
-	return way{door: "xks", bad: kms.CodeInvalidRequest, sign: sigv4("kms-xks-proxy", firstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
+	return way{door: "xks", bad: kms.CodeInvalidRequest, sign: sigv4("kms-xks-proxy", servicetest.FirstRegion), make: func(op *kms.Operation, request any, malformed bool) *http.Request {
 		const said = `"requestMetadata":{"awsPrincipalArn":"arn:aws:iam::123456789012:user/Alice","kmsOperation":"Encrypt","kmsRequestId":"a","kmsKeyArn":"arn:aws:kms:us-east-2:123456789012:/key/k"}`
 		path, more := "health", ""
 		text := func(name string, value []byte) string {
@@ -324,7 +322,7 @@ func xksWay(op *kms.Operation) way {
 		if malformed {
 			body = "{"
 		}
-		q := newRequest("POST", "/xks/"+firstRegion+"/kms/xks/v1/"+path, body)
+		q := newRequest("POST", "/xks/"+servicetest.FirstRegion+"/kms/xks/v1/"+path, body)
 		q.Header.Set("Content-Type", "application/json")
 		return q
 	}}
@@ -377,4 +375,20 @@ func ways(op *kms.Operation) (all []way) {
 		all = append(all, vaultWay())
 	}
 	return all
+}
+
+// asRouteTakes returns a request as it is, or for the route of a batch as its first item, before one that fails.
+func asRouteTakes(rt wire.Route, request any) any {
+	if rt.Request == rt.Operation.RequestType() {
+		return request
+	}
+	switch q := request.(type) {
+	case *kms.EncryptRequest:
+		return &kms.EncryptBatchRequest{KeyID: q.KeyID, Items: []kms.EncryptItem{{Plaintext: q.Plaintext}, {Plaintext: make([]byte, 5000)}}}
+	case *kms.DecryptRequest:
+		return &kms.DecryptBatchRequest{Items: []kms.DecryptItem{{CiphertextBlob: q.CiphertextBlob}, {CiphertextBlob: []byte{0}}}}
+	case *kms.GenerateDataKeyRequest:
+		return &kms.GenerateDataKeyBatchRequest{KeyID: q.KeyID, Items: []kms.DataKeyItem{{KeySpec: q.KeySpec}, {NumberOfBytes: new(5000)}}}
+	}
+	return nil
 }

@@ -61,13 +61,13 @@ func (f *front) requestOf(t *testing.T, w way, op *kms.Operation) any {
 	t.Helper()
 	if w.door == "xks" && op == kms.OpDecrypt {
 		key := f.CreateKey(f.Root)
-		result, err := f.Service.Do(t.Context(), servicetest.Call(f.Root, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: []byte(message)}))
-		want(t, "encrypt", err, "")
+		result, err := f.Service.Do(t.Context(), servicetest.Call(f.Root, kms.OpEncrypt, &crypto.XKSEncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}))
+		servicetest.Want(t, "encrypt", err, "")
 		e := result.Answer.(*crypto.XKSEncryptAnswer)
 		return &crypto.XKSDecryptRequest{KeyID: key, Metadata: e.Metadata, IV: e.IV, Ciphertext: e.Ciphertext, Tag: e.Tag}
 	}
-	if _, ok := rights[op]; ok {
-		return rights[op].request(f.topic(t, f.Root, op, "alias/a"))
+	if _, ok := servicetest.ValidRequests[op]; ok {
+		return servicetest.ValidRequests[op].Request(f.NewSubject(t, f.Root, op, "alias/a"))
 	}
 	like := map[reflect.Type]*kms.Operation{reflect.TypeFor[kms.PolicyRequest](): kms.OpGetPolicy, reflect.TypeFor[kms.ProviderRequest](): kms.OpGetOIDCProvider,
 		reflect.TypeFor[kms.UpdateRoleRequest](): kms.OpUpdateRole, reflect.TypeFor[kms.Empty](): kms.OpListOIDCProviders}[op.RequestType()]
@@ -76,7 +76,7 @@ func (f *front) requestOf(t *testing.T, w way, op *kms.Operation) any {
 			like = kms.OpGetRole
 		}
 	}
-	return rights[like].request(f.topic(t, f.Root, like, "alias/a"))
+	return servicetest.ValidRequests[like].Request(f.NewSubject(t, f.Root, like, "alias/a"))
 }
 
 // The walks through all doors lead through each that there is.
@@ -111,12 +111,12 @@ func TestEveryOperationIsRecordedThroughEveryDoor(t *testing.T) {
 		for _, w := range ways(op) {
 			doors[w.door]++
 			f := newFront(t)
-			f.must(t, f.Root, kms.OpCreateUser, &kms.CreateUserRequest{Name: "denied"})
-			key := f.must(t, f.Root, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "denied"}).(*kms.AccessKeyAnswer)
+			f.Must(t, f.Root, kms.OpCreateUser, &kms.CreateUserRequest{Name: "denied"})
+			key := f.Must(t, f.Root, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: "denied"}).(*kms.AccessKeyAnswer)
 			other := servicetest.Credentials{AccessKeyID: key.AccessKey.AccessKeyID, Secret: string(key.SecretAccessKey)}
 			wrong := servicetest.Credentials{AccessKeyID: f.Root.AccessKeyID, Secret: "wrong"}
 			request := f.requestOf(t, w, op)
-			served := verdictOn(op)
+			served := servicetest.ExpectedCode(op)
 			if op == kms.OpGetLoginProfile || op == kms.OpDeleteLoginProfile {
 				served = kms.CodeNotFound // no user has a password
 			}
@@ -193,7 +193,7 @@ func checkRecord(t *testing.T, what string, op *kms.Operation, w way, a *asked, 
 	record := a.records[0]
 	identity, _ := record["userIdentity"].(map[string]any)
 	additional, _ := record["additionalEventData"].(map[string]any)
-	want := map[string]any{"eventVersion": "1.11", "eventName": op.Name, "eventSource": op.Source, "awsRegion": firstRegion, "sourceIPAddress": "192.0.2.9", "userAgent": agent,
+	want := map[string]any{"eventVersion": "1.11", "eventName": op.Name, "eventSource": op.Source, "awsRegion": servicetest.FirstRegion, "sourceIPAddress": "192.0.2.9", "userAgent": agent,
 		"readOnly": !op.Mutates, "eventType": "AwsApiCall", "managementEvent": true, "eventCategory": "Management", "requestID": a.header.Get(wire.HeaderRequestID)}
 	if code != "" {
 		want["errorCode"] = string(code)

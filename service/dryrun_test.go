@@ -35,20 +35,20 @@ func TestDryRun(t *testing.T) {
 		}
 		has[op.Name] = true
 		t.Run(op.Name, func(t *testing.T) {
-			w := newWorld(t, twoRegions)
-			s := w.topic(t, w.alice, op, "alias/a")
+			w := newWorld(t, servicetest.TwoRegions)
+			s := w.NewSubject(t, w.Alice, op, "alias/a")
 			usage := func() string {
-				a := w.must(t, w.alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: s.id}).(*kms.KeyLastUsageAnswer)
+				a := w.Must(t, w.Alice, kms.OpGetKeyLastUsage, &kms.KeyRequest{KeyID: s.ID}).(*kms.KeyLastUsageAnswer)
 				for i := range a.Operations {
 					a.Operations[i].EventID = ""
 				}
 				return fmt.Sprintf("%+v", a.Operations)
 			}
-			request := rights[op].request(s)
+			request := servicetest.ValidRequests[op].Request(s)
 			asked, _ := dry(request)
 			used, before, index, proposals := usage(), w.Recorded(), w.State().Index(), w.Counts().Proposals
-			answer, err := w.Do(w.alice, op, asked)
-			want(t, "dry run", err, kms.CodeDryRun)
+			answer, err := w.Do(w.Alice, op, asked)
+			servicetest.Want(t, "dry run", err, kms.CodeDryRun)
 			if answer != nil || !strings.HasSuffix(err.Error(), ": The request would have succeeded, but the DryRun option is set.") {
 				t.Errorf("%v, %v", answer, err)
 			}
@@ -65,19 +65,19 @@ func TestDryRun(t *testing.T) {
 			}
 
 			// What would fail fails.
-			w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: s.id})
+			w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: s.ID})
 			code := kms.CodeKeyDisabled
 			if op == kms.OpRevokeGrant || op == kms.OpRetireGrant {
 				code = kms.CodeDryRun // in every state
 			}
-			_, err = w.Do(w.alice, op, asked)
-			want(t, "of a disabled key", err, code)
-			_, err = w.Do(w.bob, op, asked)
+			_, err = w.Do(w.Alice, op, asked)
+			servicetest.Want(t, "of a disabled key", err, code)
+			_, err = w.Do(w.Bob, op, asked)
 			if code := kms.CodeOf(err); code != kms.CodeNotFound && code != kms.CodeAccessDenied {
 				t.Errorf("by somebody else: %v", err)
 			}
-			w.must(t, w.alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: s.id})
-			w.must(t, w.alice, op, request)
+			w.Must(t, w.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: s.ID})
+			w.Must(t, w.Alice, op, request)
 		})
 	}
 	for _, name := range strings.Fields("CreateGrant RetireGrant RevokeGrant Encrypt Decrypt ReEncrypt GenerateDataKey GenerateDataKeyWithoutPlaintext " +
@@ -95,8 +95,8 @@ func TestDryRun(t *testing.T) {
 // A dry run finds what is wrong as the request itself would; but one that leaves the ciphertext unread.
 func TestDryRunFindsWhatIsWrong(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key, other, sign, mac := w.CreateKey(w.alice), w.CreateKey(w.alice), w.make(t, w.alice, signingKey).KeyID, w.make(t, w.alice, macKey).KeyID
-	blob := w.encrypt(t, w.alice, key, "p", nil)
+	key, other, sign, mac := w.CreateKey(w.Alice), w.CreateKey(w.Alice), w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID
+	blob := w.Encrypt(t, w.Alice, key, "p", nil)
 	ignore := []string{"IGNORE_CIPHERTEXT"}
 	dec := func(key string, blob []byte, modifiers ...string) *kms.DecryptRequest {
 		return &kms.DecryptRequest{KeyID: key, CiphertextBlob: blob, DryRun: true, DryRunModifiers: modifiers}
@@ -104,16 +104,16 @@ func TestDryRunFindsWhatIsWrong(t *testing.T) {
 	re := func(from string, blob []byte, modifiers ...string) *kms.ReEncryptRequest {
 		return &kms.ReEncryptRequest{KeyID: other, SourceKeyID: from, CiphertextBlob: blob, DryRun: true, DryRunModifiers: modifiers}
 	}
-	w.judge(t, []verdict{
+	w.Judge(t, []servicetest.Verdict{
 		{"signature", kms.OpVerify, &kms.VerifyRequest{KeyID: sign, Message: []byte("m"), Signature: []byte("s"), SigningAlgorithm: kms.ECDSASHA256, DryRun: true}, kms.CodeInvalidSignature, ""},
 		{"mac", kms.OpVerifyMac, &kms.VerifyMacRequest{KeyID: mac, Message: []byte("m"), Mac: []byte("s"), MacAlgorithm: kms.HMACSHA256, DryRun: true}, kms.CodeInvalidMac, ""},
 		{"algorithm", kms.OpSign, &kms.SignRequest{KeyID: sign, Message: []byte("m"), SigningAlgorithm: kms.ECDSASHA384, DryRun: true}, kms.CodeInvalidKeyUsage, ""},
 		{"usage", kms.OpEncrypt, &kms.EncryptRequest{KeyID: sign, Plaintext: []byte("m"), DryRun: true}, kms.CodeInvalidKeyUsage, ""},
 		{"length", kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: make([]byte, 4097), DryRun: true}, kms.CodeValidation, ""},
-		{"ciphertext", kms.OpDecrypt, dec("", changed(blob, 50)), kms.CodeInvalidCiphertext, ""},
+		{"ciphertext", kms.OpDecrypt, dec("", servicetest.FlipBit(blob, 50)), kms.CodeInvalidCiphertext, ""},
 		{"another key", kms.OpDecrypt, dec(other, blob), kms.CodeIncorrectKey, ""},
 		{"no ciphertext", kms.OpDecrypt, dec(key, nil), kms.CodeValidation, ""},
-		{"source ciphertext", kms.OpReEncrypt, re("", changed(blob, 50)), kms.CodeInvalidCiphertext, ""},
+		{"source ciphertext", kms.OpReEncrypt, re("", servicetest.FlipBit(blob, 50)), kms.CodeInvalidCiphertext, ""},
 
 		{"ignored", kms.OpDecrypt, dec(key, []byte("garbage"), ignore...), kms.CodeDryRun, ""},
 		{"ignored, another's", kms.OpDecrypt, dec(other, blob, ignore...), kms.CodeDryRun, ""},

@@ -15,14 +15,6 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// behind returns a second node that has applied nothing since now, beside the world's.
-func (w *world) behind(t *testing.T) *servicetest.Node {
-	t.Helper()
-	n := w.Cluster.Node(servicetest.Options{})
-	n.Lag(true)
-	return n
-}
-
 // A node that is behind refuses nothing that it only does not know yet: it confirms and decides
 // again. Each row is made on one node and asked of another that has not applied it.
 func TestFreshRefusal(t *testing.T) {
@@ -32,54 +24,54 @@ func TestFreshRefusal(t *testing.T) {
 		code kms.Code // on the fresh view
 	}{
 		{"a new key is used", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: w.CreateKey(w.alice), Plaintext: []byte("p")}
+			return w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: w.CreateKey(w.Alice), Plaintext: []byte("p")}
 		}, ""},
 		{"a new key's ciphertext is decrypted", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: w.encrypt(t, w.alice, w.CreateKey(w.alice), "p", nil)}
+			return w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: w.Encrypt(t, w.Alice, w.CreateKey(w.Alice), "p", nil)}
 		}, ""},
 		{"a new alias is used", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			_, err := w.Do(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: w.CreateKey(w.alice)})
-			want(t, "alias", err, "")
-			return w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/new", Plaintext: []byte("p")}
+			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: w.CreateKey(w.Alice)})
+			servicetest.Want(t, "alias", err, "")
+			return w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/new", Plaintext: []byte("p")}
 		}, ""},
 		{"a new identity authenticates", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
 			return w.CreateAccount("444444444444"), kms.OpGenerateRandom, &kms.GenerateRandomRequest{NumberOfBytes: new(1)}
 		}, ""},
 		{"an alias is free again", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			_, err := w.Do(w.alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/old"})
-			want(t, "delete", err, "")
-			return w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old", TargetKeyID: w.CreateKey(w.alice)}
+			_, err := w.Do(w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/old"})
+			servicetest.Want(t, "delete", err, "")
+			return w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old", TargetKeyID: w.CreateKey(w.Alice)}
 		}, ""},
 		{"a stale read finds a new key", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: w.CreateKey(w.alice)}
+			return w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: w.CreateKey(w.Alice)}
 		}, ""},
 		{"a policy names a new role", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			w.must(t, w.alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new", AssumeRolePolicyDocument: trusting(iamARN(aliceID, "root"))})
-			return w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policyFor(iamARN(aliceID, "root"), iamARN(aliceID, "role/new"))}
+			w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: "new", AssumeRolePolicyDocument: servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root"))})
+			return w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"), servicetest.IAMARN(servicetest.AliceID, "role/new"))}
 		}, ""},
 		{"a policy names nobody", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policyFor(iamARN(aliceID, "root"), iamARN(aliceID, "role/none"))}
+			return w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: policyFor(servicetest.IAMARN(servicetest.AliceID, "root"), servicetest.IAMARN(servicetest.AliceID, "role/none"))}
 		}, kms.CodeMalformedPolicy},
 		{"what is not there is refused", func(t *testing.T, w *world) (servicetest.Credentials, *kms.Operation, any) {
-			return w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/none", Plaintext: []byte("p")}
+			return w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: "alias/none", Plaintext: []byte("p")}
 		}, kms.CodeNotFound},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
-			_, err := w.Do(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old", TargetKeyID: w.CreateKey(w.alice)})
-			want(t, "alias", err, "")
-			n := w.behind(t)
+			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/old", TargetKeyID: w.CreateKey(w.Alice)})
+			servicetest.Want(t, "alias", err, "")
+			n := w.LaggingNode(t)
 			who, op, request := row.make(t, w)
 			call := servicetest.Call(who, op, request)
 			call.Stale = true
 			n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "No leader.") }})
 			_, err = n.Service.Do(t.Context(), call)
-			want(t, "without confirmation", err, kms.CodeCannotConfirm)
+			servicetest.Want(t, "without confirmation", err, kms.CodeCannotConfirm)
 			n.Break(servicetest.Faults{})
 			before := n.Counts().Confirmations
 			_, err = n.Service.Do(t.Context(), call)
-			want(t, "with confirmation", err, row.code)
+			servicetest.Want(t, "with confirmation", err, row.code)
 			if got := n.Counts().Confirmations - before; got != 1 {
 				t.Errorf("%d confirmations", got)
 			}
@@ -95,18 +87,18 @@ func policyFor(principals ...string) kms.PolicyDocument {
 // A verdict on the kinds of keys is one on what an alias leads to now. What is wrong in a request itself costs no poll.
 func TestFreshRefusalOfKinds(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	signs, signsToo := w.make(t, w.alice, signingKey).KeyID, w.make(t, w.alice, signingKey).KeyID
-	w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: w.CreateKey(w.alice)})
-	n := w.behind(t)
-	w.must(t, w.alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
-	w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: signs})
-	_, err := n.Do(w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: signsToo})
-	want(t, "on a node that knows the alias of an encryption key", err, "")
+	signs, signsToo := w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID
+	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: w.CreateKey(w.Alice)})
+	n := w.LaggingNode(t)
+	w.Must(t, w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
+	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: signs})
+	_, err := n.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: signsToo})
+	servicetest.Want(t, "on a node that knows the alias of an encryption key", err, "")
 	before := n.Counts().Confirmations
-	_, err = n.Do(w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: "alias/b"})
-	want(t, "an alias of an alias", err, kms.CodeValidation)
-	_, err = n.Do(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: "{}"})
-	want(t, "no policy", err, kms.CodeMalformedPolicy)
+	_, err = n.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: "alias/b"})
+	servicetest.Want(t, "an alias of an alias", err, kms.CodeValidation)
+	_, err = n.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Policy: "{}"})
+	servicetest.Want(t, "no policy", err, kms.CodeMalformedPolicy)
 	if got := n.Counts().Confirmations - before; got != 0 {
 		t.Errorf("what is wrong in itself was confirmed %d times", got)
 	}
@@ -115,31 +107,31 @@ func TestFreshRefusalOfKinds(t *testing.T) {
 // A key that was disabled elsewhere and enabled again is usable on a node that saw only the first.
 func TestFreshRefusalOfState(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	_, err := w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "disable", err, "")
-	n := w.behind(t)
-	_, err = w.Do(w.alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "enable", err, "")
-	_, err = n.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
-	want(t, "encrypt", err, "")
+	key := w.CreateKey(w.Alice)
+	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	servicetest.Want(t, "disable", err, "")
+	n := w.LaggingNode(t)
+	_, err = w.Do(w.Alice, kms.OpEnableKey, &kms.KeyRequest{KeyID: key})
+	servicetest.Want(t, "enable", err, "")
+	_, err = n.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	servicetest.Want(t, "encrypt", err, "")
 }
 
 // Malformed input is refused without asking anybody.
 func TestMalformedIsRefusedAtOnce(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	w.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
-	for _, row := range []verdict{
+	for _, row := range []servicetest.Verdict{
 		{"", kms.OpEncrypt, &kms.EncryptRequest{KeyID: "x", Plaintext: []byte("p")}, kms.CodeInvalidKeyID, ""},
 		{"", kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: []byte("garbage")}, kms.CodeInvalidCiphertext, ""},
 		{"", kms.OpCreateKey, &kms.CreateKeyRequest{KeySpec: "SM2"}, kms.CodeUnsupported, ""},
 		{"", kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "x"}, kms.CodeInvalidAliasName, ""},
 	} {
 		records := w.Recorded()
-		_, err := w.Do(w.alice, row.op, row.request)
-		want(t, row.op.Name, err, row.code)
+		_, err := w.Do(w.Alice, row.Op, row.Request)
+		servicetest.Want(t, row.Op.Name, err, row.Code)
 		if w.Recorded() != records+1 {
-			t.Errorf("%s: not audited", row.op.Name)
+			t.Errorf("%s: not audited", row.Op.Name)
 		}
 	}
 }
@@ -147,40 +139,40 @@ func TestMalformedIsRefusedAtOnce(t *testing.T) {
 // Control reads are linearizable unless they are asked not to be.
 func TestControlReadsAreConfirmed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	n := w.behind(t)
-	_, err := w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "disable", err, "")
-	call := servicetest.Call(w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
+	key := w.CreateKey(w.Alice)
+	n := w.LaggingNode(t)
+	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	servicetest.Want(t, "disable", err, "")
+	call := servicetest.Call(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
 	call.Stale = true
 	result, err := n.Service.Do(t.Context(), call)
-	want(t, "stale", err, "")
+	servicetest.Want(t, "stale", err, "")
 	if !result.Answer.(*kms.KeyAnswer).Key.Enabled {
 		t.Error("the test's node is not behind")
 	}
 	stale := result.Index
 	call.Stale = false
 	result, err = n.Service.Do(t.Context(), call)
-	want(t, "confirmed", err, "")
+	servicetest.Want(t, "confirmed", err, "")
 	if result.Answer.(*kms.KeyAnswer).Key.Enabled || result.Index <= stale {
 		t.Error("a confirmed read answered the old state")
 	}
 	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
 	_, err = n.Service.Do(t.Context(), call)
-	want(t, "unconfirmed", err, kms.CodeCannotConfirm)
+	servicetest.Want(t, "unconfirmed", err, kms.CodeCannotConfirm)
 }
 
 // The lease is asked before the key is used, and again before the answer leaves.
 func TestLease(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
+	key := w.CreateKey(w.Alice)
 	lost := kms.Errorf(kms.CodeNoLease, "The node has not heard from the leader.")
 	for i, op := range kms.Operations {
 		if !op.Crypto {
 			continue
 		}
 		w.Break(servicetest.Faults{})
-		request := rights[op].request(w.topic(t, w.alice, op, "alias/"+strconv.Itoa(i)))
+		request := servicetest.ValidRequests[op].Request(w.NewSubject(t, w.Alice, op, "alias/"+strconv.Itoa(i)))
 		for holds := range 2 { // times that the lease holds before it is lost
 			var asked int
 			w.Break(servicetest.Faults{Lease: func() error {
@@ -190,8 +182,8 @@ func TestLease(t *testing.T) {
 				return nil
 			}})
 			records := w.Recorded()
-			answer, err := w.Do(w.alice, op, request)
-			want(t, op.Name, err, kms.CodeNoLease)
+			answer, err := w.Do(w.Alice, op, request)
+			servicetest.Want(t, op.Name, err, kms.CodeNoLease)
 			if answer != nil {
 				t.Errorf("%s: an answer beside the refusal", op.Name)
 			}
@@ -205,8 +197,8 @@ func TestLease(t *testing.T) {
 		}
 	}
 	w.Break(servicetest.Faults{Lease: func() error { return lost }})
-	_, err := w.Do(w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
-	want(t, "control work without a lease", err, "")
+	_, err := w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
+	servicetest.Want(t, "control work without a lease", err, "")
 }
 
 // checkWithheld looks at the records of a call whose answer did not leave at the last moment: its own, of what was done, and
@@ -229,8 +221,8 @@ func checkWithheld(t *testing.T, records []map[string]any, op *kms.Operation, wh
 // no record could be written.
 func TestAuditRefusal(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	ciphertext := w.encrypt(t, w.alice, key, "p", nil)
+	key := w.CreateKey(w.Alice)
+	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	blocked := servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}
 	for _, op := range kms.Operations {
 		if op == kms.OpSeal {
@@ -239,28 +231,28 @@ func TestAuditRefusal(t *testing.T) {
 		w.Break(blocked)
 		// Both a right request and one that would be refused.
 		for _, who := range []servicetest.Credentials{w.Root, {}} {
-			answer, err := w.Do(who, op, requests(key, "alias/a", ciphertext)[op])
-			want(t, op.Name, err, kms.CodeAuditBlocked)
+			answer, err := w.Do(who, op, servicetest.Requests(key, "alias/a", ciphertext)[op])
+			servicetest.Want(t, op.Name, err, kms.CodeAuditBlocked)
 			if answer != nil {
 				t.Errorf("%s: an answer beside the refusal", op.Name)
 			}
 		}
 		w.Break(servicetest.Faults{})
-		_, err := w.Do(w.alice, kms.OpGetCallerIdentity, &kms.Empty{})
-		want(t, "once records are written again", err, "")
+		_, err := w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
+		servicetest.Want(t, "once records are written again", err, "")
 	}
 	proposals := w.Counts().Proposals
 	w.Break(blocked)
-	_, err := w.Do(w.alice, kms.OpGetCallerIdentity, &kms.Empty{})
-	want(t, "blocked", err, kms.CodeAuditBlocked)
-	_, err = w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "a change", err, kms.CodeAuditBlocked)
+	_, err := w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
+	servicetest.Want(t, "blocked", err, kms.CodeAuditBlocked)
+	_, err = w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	servicetest.Want(t, "a change", err, kms.CodeAuditBlocked)
 	if w.Counts().Proposals != proposals {
 		t.Error("a change was proposed that could not be audited")
 	}
 	acts := w.Counts().Acts
 	_, err = w.Do(w.Root, kms.OpRemoveMember, &kms.RemoveMemberRequest{Name: "node-9"})
-	want(t, "an act of the cluster", err, kms.CodeAuditBlocked)
+	servicetest.Want(t, "an act of the cluster", err, kms.CodeAuditBlocked)
 	if w.Counts().Acts != acts {
 		t.Error("the cluster did what could not be audited")
 	}
@@ -276,43 +268,36 @@ func TestAuditFailsAfterTheChange(t *testing.T) {
 		}
 		return nil
 	}})
-	call := servicetest.Call(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
+	call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
 	call.IdempotencyKey = "k"
 	_, err := w.Service.Do(t.Context(), call)
-	want(t, "create", err, kms.CodeAuditBlocked)
+	servicetest.Want(t, "create", err, kms.CodeAuditBlocked)
 	if !strings.Contains(err.Error(), "change was made") {
 		t.Errorf("it does not say that the change was made: %v", err)
 	}
 	w.Break(servicetest.Faults{})
 	result, err := w.Service.Do(t.Context(), call)
-	want(t, "retry", err, "")
+	servicetest.Want(t, "retry", err, "")
 	if result.Answer.(*kms.KeyAnswer).Key.Description != "once" {
 		t.Error("the retry is answered with another key")
 	}
-	if n := len(w.keys(t, w.alice)); n != 1 {
+	if n := len(w.Keys(t, w.Alice)); n != 1 {
 		t.Errorf("%d keys", n)
 	}
 }
 
-func (w *world) keys(t *testing.T, who servicetest.Credentials) []kms.KeyEntry {
-	t.Helper()
-	answer, err := w.Do(who, kms.OpListKeys, &kms.ListRequest{Limit: 1000})
-	want(t, "list", err, "")
-	return answer.(*kms.ListKeysAnswer).Keys
-}
-
 func TestMinIndex(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	n := w.behind(t)
-	key := w.CreateKey(w.alice)
+	n := w.LaggingNode(t)
+	key := w.CreateKey(w.Alice)
 	index := w.State().Index()
-	call := servicetest.Call(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	call := servicetest.Call(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 	call.MinEpoch, call.MinIndex = 1, index
 	caught := make(chan error, 1)
 	go func() { caught <- n.CatchUp(context.Background()) }()
 	result, err := n.Service.Do(t.Context(), call)
-	want(t, "an index that comes", err, "")
-	want(t, "catching up", <-caught, "")
+	servicetest.Want(t, "an index that comes", err, "")
+	servicetest.Want(t, "catching up", <-caught, "")
 	if result.Index < index || result.Epoch != 1 {
 		t.Errorf("answered at %d.%d", result.Epoch, result.Index)
 	}
@@ -321,10 +306,10 @@ func TestMinIndex(t *testing.T) {
 	}
 	call.MinEpoch, call.MinIndex = 0, 1<<60
 	_, err = n.Service.Do(t.Context(), call)
-	want(t, "an index of an earlier epoch", err, "")
+	servicetest.Want(t, "an index of an earlier epoch", err, "")
 	call.MinEpoch = 2
 	result, err = n.Service.Do(t.Context(), call)
-	want(t, "a later epoch", err, kms.CodeIndexNotReached)
+	servicetest.Want(t, "a later epoch", err, kms.CodeIndexNotReached)
 	if result == nil || result.Index == 0 {
 		t.Error("the refusal does not say how far the node is")
 	}
@@ -332,16 +317,16 @@ func TestMinIndex(t *testing.T) {
 	defer cancel()
 	call.MinEpoch, call.MinIndex = 1, 1<<60
 	_, err = n.Service.Do(ctx, call)
-	want(t, "an index that does not come", err, kms.CodeIndexNotReached)
+	servicetest.Want(t, "an index that does not come", err, kms.CodeIndexNotReached)
 }
 
 func TestWaitForMembers(t *testing.T) { synctest.Test(t, testWaitForMembers) }
 
 func testWaitForMembers(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
+	key := w.CreateKey(w.Alice)
 	disable := func(change func(*gate.Call)) (*gate.Result, error) {
-		call := servicetest.Call(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+		call := servicetest.Call(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 		change(call)
 		return w.Service.Do(t.Context(), call)
 	}
@@ -352,17 +337,17 @@ func testWaitForMembers(t *testing.T) {
 		return []string{"node-2"}, nil
 	}})
 	result, err := disable(func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 10*time.Millisecond })
-	want(t, "wait=all with a timeout", err, "")
+	servicetest.Want(t, "wait=all with a timeout", err, "")
 	if len(result.Awaiting) != 1 || result.Awaiting[0] != "node-2" || index.Load() != result.Index {
 		t.Errorf("awaited %d: %+v", index.Load(), result)
 	}
 	result, err = disable(func(c *gate.Call) { c.Wait = gate.WaitNone })
-	want(t, "wait=none", err, "")
+	servicetest.Want(t, "wait=none", err, "")
 	if result.Awaiting != nil {
 		t.Errorf("wait=none: %+v", result)
 	}
 	result, err = disable(func(*gate.Call) {}) // 2 s
-	want(t, "by default", err, "")
+	servicetest.Want(t, "by default", err, "")
 	if result.Awaiting != nil || w.Counts().Awaits != 2 {
 		t.Errorf("by default: %+v after %d waits", result, w.Counts().Awaits)
 	}
@@ -375,7 +360,7 @@ func testWaitForMembers(t *testing.T) {
 		return nil, nil
 	}})
 	result, err = disable(func(c *gate.Call) { c.Wait = gate.WaitAll })
-	want(t, "wait=all across an election", err, "")
+	servicetest.Want(t, "wait=all across an election", err, "")
 	if result.Awaiting != nil || tries.Load() != 3 {
 		t.Errorf("across an election: %+v after %d tries", result, tries.Load())
 	}
@@ -383,7 +368,7 @@ func testWaitForMembers(t *testing.T) {
 		return nil, kms.Errorf(kms.CodeNoQuorum, "")
 	}})
 	result, err = disable(func(c *gate.Call) { c.Wait, c.Timeout = gate.WaitAll, 10*time.Millisecond })
-	want(t, "wait=all without a leader", err, "")
+	servicetest.Want(t, "wait=all without a leader", err, "")
 	if result.Awaiting == nil || len(result.Awaiting) != 0 {
 		t.Errorf("without a leader: %+v", result)
 	}
@@ -392,33 +377,33 @@ func testWaitForMembers(t *testing.T) {
 func TestSealedAndNotInitialized(t *testing.T) {
 	c := servicetest.New(t)
 	n := c.Node(servicetest.Options{Sealed: true})
-	for op, request := range requests("k", "alias/a", nil) {
+	for op, request := range servicetest.Requests("k", "alias/a", nil) {
 		_, err := n.Do(c.Root, op, request)
-		want(t, op.Name, err, kms.CodeSealed)
+		servicetest.Want(t, op.Name, err, kms.CodeSealed)
 	}
 	if n.Recorded() != len(kms.Operations) {
 		t.Errorf("%d audit records", n.Recorded())
 	}
 	n.Unseal()
 	_, err := n.Do(c.Root, kms.OpSeal, &kms.SealRequest{})
-	want(t, "seal", err, "")
+	servicetest.Want(t, "seal", err, "")
 	_, err = n.Do(c.Root, kms.OpGetCallerIdentity, &kms.Empty{})
-	want(t, "after", err, kms.CodeSealed)
+	servicetest.Want(t, "after", err, kms.CodeSealed)
 	n.Unseal()
 	n.Break(servicetest.Faults{Confirm: func() error { return kms.Errorf(kms.CodeCannotConfirm, "") }})
 	_, err = n.Do(c.Root, kms.OpSeal, &kms.SealRequest{Cluster: true})
-	want(t, "seal without a quorum", err, "")
+	servicetest.Want(t, "seal without a quorum", err, "")
 
 	// Nor does it wait for the audit trail, which a stranger's attempt does.
 	n.Unseal()
 	n.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
 	_, err = n.Do(servicetest.Credentials{}, kms.OpSeal, &kms.SealRequest{})
-	want(t, "a stranger's seal without an audit trail", err, kms.CodeAuditBlocked)
+	servicetest.Want(t, "a stranger's seal without an audit trail", err, kms.CodeAuditBlocked)
 	if n.Catalog.Sealed() {
 		t.Fatal("a stranger sealed the node")
 	}
 	answer, err := n.Do(c.Root, kms.OpSeal, &kms.SealRequest{})
-	want(t, "seal without an audit trail", err, "")
+	servicetest.Want(t, "seal without an audit trail", err, "")
 	if a, ok := answer.(*kms.SealAnswer); !ok || len(a.Sealed) != 1 || !n.Catalog.Sealed() {
 		t.Errorf("%+v", answer)
 	}
@@ -428,14 +413,14 @@ func TestSealedAndNotInitialized(t *testing.T) {
 // decrypts.
 func TestSealUnderLoad(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
+	key := w.CreateKey(w.Alice)
 	blobs := make(chan []byte, 1<<16)
 	const workers = 4
 	done := make(chan error, workers)
 	for range workers {
 		go func() {
 			for {
-				answer, err := w.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("under load")})
+				answer, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("under load")})
 				if err != nil {
 					done <- err
 					return
@@ -452,13 +437,13 @@ func TestSealUnderLoad(t *testing.T) {
 	}
 	w.Catalog.Seal()
 	for range workers {
-		want(t, "a worker", <-done, kms.CodeSealed)
+		servicetest.Want(t, "a worker", <-done, kms.CodeSealed)
 	}
 	close(blobs)
 	w.Unseal()
 	for blob := range blobs {
-		answer, err := w.Do(w.alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: blob})
-		want(t, "decrypt", err, "")
+		answer, err := w.Do(w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: blob})
+		servicetest.Want(t, "decrypt", err, "")
 		if string(answer.(*kms.DecryptAnswer).Plaintext) != "under load" {
 			t.Fatal("another plaintext")
 		}
@@ -469,8 +454,8 @@ func TestSealUnderLoad(t *testing.T) {
 func TestSealDropsLateAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
-		key := w.CreateKey(w.alice)
-		w.encrypt(t, w.alice, key, "p", nil)
+		key := w.CreateKey(w.Alice)
+		w.Encrypt(t, w.Alice, key, "p", nil)
 		var asked int
 		w.Break(servicetest.Faults{Lease: func() error {
 			if asked++; asked == 2 { // the ciphertext is made
@@ -480,12 +465,12 @@ func TestSealDropsLateAnswers(t *testing.T) {
 		}})
 		late := make(chan error)
 		go func() {
-			_, err := w.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+			_, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
 			late <- err
 		}()
 		synctest.Wait()
 		w.Catalog.Seal()
-		want(t, "late", <-late, kms.CodeSealed)
+		servicetest.Want(t, "late", <-late, kms.CodeSealed)
 		all := w.Records()
 		checkWithheld(t, all[len(all)-2:], kms.OpEncrypt, kms.CodeSealed)
 	})
@@ -495,24 +480,24 @@ func TestSealDropsLateAnswers(t *testing.T) {
 func TestUnknownOperation(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	for _, op := range []*kms.Operation{nil, {Name: "Encrypt"}} {
-		_, err := w.Do(w.alice, op, &kms.Empty{})
-		want(t, "unknown", err, kms.CodeUnsupported)
+		_, err := w.Do(w.Alice, op, &kms.Empty{})
+		servicetest.Want(t, "unknown", err, kms.CodeUnsupported)
 	}
 }
 
 func TestConflictIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
-		key := w.CreateKey(w.alice)
+		key := w.CreateKey(w.Alice)
 		// Somebody changes the key between each decision and its proposal.
 		proposals := 0
 		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
-			w.touchKey(t, key)
+			w.TouchKey(t, key)
 			proposals++
 			time.Sleep(60 * time.Millisecond)
 		}})
-		_, err := w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-		want(t, "disable", err, kms.CodeConflict)
+		_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+		servicetest.Want(t, "disable", err, kms.CodeConflict)
 		if proposals != 84 {
 			t.Errorf("%d proposals in 5 s", proposals)
 		}
@@ -554,7 +539,7 @@ func TestLongestBoundIsRemembered(t *testing.T) {
 	set := func(value string) {
 		t.Helper()
 		_, err := w.Do(w.Root, kms.OpPutSetting, &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: value})
-		want(t, "setting "+value, err, "")
+		servicetest.Want(t, "setting "+value, err, "")
 	}
 	longest := func(want time.Duration) {
 		t.Helper()
@@ -580,38 +565,38 @@ func TestLongestBoundIsRemembered(t *testing.T) {
 // what the lease then speaks of is decided on, not what was opened before.
 func TestLeaseCoversTheView(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	n := w.behind(t)
-	_, err := w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "disable", err, "")
+	key := w.CreateKey(w.Alice)
+	n := w.LaggingNode(t)
+	_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	servicetest.Want(t, "disable", err, "")
 	n.Break(servicetest.Faults{Lease: func() error { return n.CatchUp(context.Background()) }})
-	_, err = n.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
-	want(t, "a request on a view older than the lease", err, kms.CodeKeyDisabled)
+	_, err = n.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	servicetest.Want(t, "a request on a view older than the lease", err, kms.CodeKeyDisabled)
 }
 
 // TestRepeatIsAuthorizedAnew answers a repeat from the node's own memory, as the replica does without
 // a leader: without a confirmation nothing leaves, and with one the caller's rights of now count.
 func TestRepeatIsAuthorizedAnew(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	call := servicetest.Call(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "one"})
+	call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "one"})
 	call.IdempotencyKey = "k"
 	do := func(n *servicetest.Node) error {
 		c := *call
 		_, err := n.Service.Do(t.Context(), &c)
 		return err
 	}
-	want(t, "the first", do(w.Node), "")
+	servicetest.Want(t, "the first", do(w.Node), "")
 
 	n := w.Cluster.Node(servicetest.Options{})
 	n.Lag(true)
-	_, err := w.Do(w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: aliceID})
-	want(t, "disable the account", err, "")
+	_, err := w.Do(w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: servicetest.AliceID})
+	servicetest.Want(t, "disable the account", err, "")
 
 	cutOff := kms.Errorf(kms.CodeCannotConfirm, "")
 	n.Break(servicetest.Faults{Confirm: func() error { return cutOff }, Memory: true})
-	want(t, "the repeat on a node that is cut off", do(n), kms.CodeCannotConfirm)
+	servicetest.Want(t, "the repeat on a node that is cut off", do(n), kms.CodeCannotConfirm)
 	n.Break(servicetest.Faults{Memory: true})
-	want(t, "the repeat once confirmed", do(n), kms.CodeUnauthenticated)
+	servicetest.Want(t, "the repeat once confirmed", do(n), kms.CodeUnauthenticated)
 }
 
 // TestSealedAfterTheChange seals the node between a change and its answer, past the grace for running
@@ -619,9 +604,9 @@ func TestRepeatIsAuthorizedAnew(t *testing.T) {
 func TestSealedAfterTheChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
-		key := w.CreateKey(w.alice)
+		key := w.CreateKey(w.Alice)
 		w.Break(servicetest.Faults{Audit: func([]byte) error { w.Catalog.Seal(); return nil }})
-		_, err := w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-		want(t, "a change whose node was sealed", err, kms.CodeOutcomeUnknown)
+		_, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+		servicetest.Want(t, "a change whose node was sealed", err, kms.CodeOutcomeUnknown)
 	})
 }

@@ -55,7 +55,7 @@ func FuzzDecrypt(f *testing.F) {
 	f.Add(own)
 	f.Add(own[:len(own)-1])
 	f.Add(append(binary.BigEndian.AppendUint32(header, 2), own[22:]...))
-	f.Add(changed(own, 7))
+	f.Add(servicetest.FlipBit(own, 7))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, ciphertext []byte) {
 		_, err := n.Do(c.Root, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})

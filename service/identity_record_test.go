@@ -33,23 +33,23 @@ func (w *world) lastRecord(t *testing.T) (r struct {
 
 // Whoever calls stands in the record as CloudTrail's userIdentity has it.
 func TestRecordedIdentities(t *testing.T) {
-	c := newClock()
-	w := newWorld(t, servicetest.Options{Now: c.now})
-	role := w.roleFor(t, "r", trusting("arn:aws:iam::"+aliceID+":root"), allowAll)
-	carl := w.carl(t)
+	c := servicetest.NewClock()
+	w := newWorld(t, servicetest.Options{Now: c.Now})
+	role := w.NewRole(t, "r", servicetest.Trusting("arn:aws:iam::"+servicetest.AliceID+":root"), servicetest.AllowAll)
+	carl := w.NewCarl(t)
 	attributes := map[string]any{"mfaAuthenticated": "false"}
-	issuer := map[string]any{"type": "Role", "arn": role, "accountId": aliceID, "userName": "r"}
-	root := map[string]any{"type": "Root", "arn": iamARN(aliceID, "root"), "accountId": aliceID, "accessKeyId": w.alice.AccessKeyID}
-	user := map[string]any{"type": "IAMUser", "arn": iamARN(aliceID, "user/carl"), "accountId": aliceID, "userName": "carl"}
-	session := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + aliceID + ":assumed-role/r/build", "accountId": aliceID,
+	issuer := map[string]any{"type": "Role", "arn": role, "accountId": servicetest.AliceID, "userName": "r"}
+	root := map[string]any{"type": "Root", "arn": servicetest.IAMARN(servicetest.AliceID, "root"), "accountId": servicetest.AliceID, "accessKeyId": w.Alice.AccessKeyID}
+	user := map[string]any{"type": "IAMUser", "arn": servicetest.IAMARN(servicetest.AliceID, "user/carl"), "accountId": servicetest.AliceID, "userName": "carl"}
+	session := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/r/build", "accountId": servicetest.AliceID,
 		"sessionContext": map[string]any{"sessionIssuer": issuer, "attributes": attributes}}
 	own := maps.Clone(user)
 	own["sessionContext"] = map[string]any{"attributes": attributes}
-	ca := newIssuingCA(t, c.now())
-	w.must(t, w.alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.pem(), Mappings: []kms.CertificateMapping{{Role: "machine", CommonName: "*"}}})
-	machine := w.roleFor(t, "machine", anchorTrust("a", ""), allowAll)
-	certified := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + aliceID + ":assumed-role/machine/abc123", "accountId": aliceID,
-		"sessionContext": map[string]any{"sessionIssuer": map[string]any{"type": "Role", "arn": machine, "accountId": aliceID, "userName": "machine"}, "attributes": attributes}}
+	ca := servicetest.NewIssuingCA(t, c.Now())
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "machine", CommonName: "*"}}})
+	machine := w.NewRole(t, "machine", servicetest.AnchorTrust("a", ""), servicetest.AllowAll)
+	certified := map[string]any{"type": "AssumedRole", "arn": "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/machine/abc123", "accountId": servicetest.AliceID,
+		"sessionContext": map[string]any{"sessionIssuer": map[string]any{"type": "Role", "arn": machine, "accountId": servicetest.AliceID, "userName": "machine"}, "attributes": attributes}}
 
 	by := func(who servicetest.Credentials, change func(*gate.Call)) func() error {
 		return func() error {
@@ -61,23 +61,23 @@ func TestRecordedIdentities(t *testing.T) {
 			return err
 		}
 	}
-	assumed := w.assume(t, w.alice, &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "build"})
+	assumed := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: role, RoleSessionName: "build"})
 	for name, row := range map[string]struct {
 		call func() error
 		want map[string]any
 	}{
-		"root":        {by(w.alice, nil), root},
+		"root":        {by(w.Alice, nil), root},
 		"user":        {by(carl, nil), user},
-		"session":     {by(servicetest.Credentials{}, bearer(assumed.SessionToken)), session},
-		"own session": {by(servicetest.Credentials{}, bearer(w.own(t, carl, nil).SessionToken)), own},
-		"certificate": {by(servicetest.Credentials{}, byCertificate(aliceID, ca.client(t, "c", nil))), certified},
+		"session":     {by(servicetest.Credentials{}, servicetest.Bearer(assumed.SessionToken)), session},
+		"own session": {by(servicetest.Credentials{}, servicetest.Bearer(w.SessionToken(t, carl, nil).SessionToken)), own},
+		"certificate": {by(servicetest.Credentials{}, servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "c", nil))), certified},
 		"nobody":      {func() error { by(servicetest.Credentials{}, nil)(); return nil }, map[string]any{"type": "Unknown"}},
 	} {
-		want(t, name, row.call(), "")
+		servicetest.Want(t, name, row.call(), "")
 		got := w.lastRecord(t).UserIdentity
 		if context, ok := got["sessionContext"].(map[string]any); ok {
 			given := context["attributes"].(map[string]any)
-			if at, err := time.Parse(time.RFC3339, given["creationDate"].(string)); err != nil || c.now().Sub(at).Abs() > time.Minute {
+			if at, err := time.Parse(time.RFC3339, given["creationDate"].(string)); err != nil || c.Now().Sub(at).Abs() > time.Minute {
 				t.Errorf("%s: the session was made at %v", name, given)
 			}
 			delete(given, "creationDate")
@@ -104,9 +104,9 @@ func TestRecordedIdentities(t *testing.T) {
 // A web identity is known at its issuer only; its session says whose word it has.
 func TestRecordedWebIdentity(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	s := w.topic(t, w.alice, kms.OpAssumeRoleWithWebIdentity, "alias/web")
-	request := rights[kms.OpAssumeRoleWithWebIdentity].request(s)
-	answer := w.must(t, servicetest.Credentials{}, kms.OpAssumeRoleWithWebIdentity, request).(*kms.SessionAnswer)
+	s := w.NewSubject(t, w.Alice, kms.OpAssumeRoleWithWebIdentity, "alias/web")
+	request := servicetest.ValidRequests[kms.OpAssumeRoleWithWebIdentity].Request(s)
+	answer := w.Must(t, servicetest.Credentials{}, kms.OpAssumeRoleWithWebIdentity, request).(*kms.SessionAnswer)
 	record := w.lastRecord(t)
 	_, issuer, _ := strings.Cut(answer.Provider, "/")
 	const subject = "system:serviceaccount:shop:orders"
@@ -117,8 +117,8 @@ func TestRecordedWebIdentity(t *testing.T) {
 		!reflect.DeepEqual(got["credentials"], map[string]any{"accessKeyId": answer.AccessKeyID, "expiration": answer.Expiration.UTC().Format(time.RFC3339)}) {
 		t.Errorf("responseElements: %v", got)
 	}
-	_, err := proven(w.Node, bearer(answer.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
-	want(t, "the session", err, "")
+	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(answer.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
+	servicetest.Want(t, "the session", err, "")
 	context := w.lastRecord(t).UserIdentity["sessionContext"].(map[string]any)
 	if want := map[string]any{"federatedProvider": answer.Provider, "attributes": map[string]any{issuer + ":sub": subject}}; !reflect.DeepEqual(context["webIdFederationData"], want) {
 		t.Errorf("%v, want %v", context, want)
@@ -128,11 +128,11 @@ func TestRecordedWebIdentity(t *testing.T) {
 // The record tells what the connection was protected with, and which door took the call.
 func TestRecordedConnection(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	call := servicetest.Call(w.alice, kms.OpListKeys, &kms.ListRequest{})
+	call := servicetest.Call(w.Alice, kms.OpListKeys, &kms.ListRequest{})
 	call.Auth.TLS = &tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}
 	call.Auth.Host = "kms.example:8443"
 	_, err := w.Service.Do(t.Context(), call)
-	want(t, "list", err, "")
+	servicetest.Want(t, "list", err, "")
 	r := w.lastRecord(t)
 	if want := map[string]any{"tlsVersion": "TLSv1.3", "cipherSuite": "TLS_AES_128_GCM_SHA256", "clientProvidedHostHeader": "kms.example:8443"}; !reflect.DeepEqual(r.TLSDetails, want) || r.Additional["door"] != "test" {
 		t.Errorf("%+v", r)
@@ -190,10 +190,10 @@ var responses = map[string]string{
 // What changes something, and what gives credentials or a secret, tells in the record what came of it; what reads tells nothing.
 func TestResponseElements(t *testing.T) {
 	for _, op := range kms.Operations {
-		w := newWorld(t, twoRegions)
-		s := w.topic(t, w.Root, op, "alias/a")
-		_, err := w.Do(w.Root, op, rights[op].request(s))
-		want(t, op.Name, err, verdictOn(op))
+		w := newWorld(t, servicetest.TwoRegions)
+		s := w.NewSubject(t, w.Root, op, "alias/a")
+		_, err := w.Do(w.Root, op, servicetest.ValidRequests[op].Request(s))
+		servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 		var names []string
 		for name, value := range w.lastRecord(t).ResponseElements {
 			object, ok := value.(map[string]any)

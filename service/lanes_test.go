@@ -14,19 +14,19 @@ import (
 
 // Whoever changes one key at the same time as others gets through: by either node, whatever is changed of it.
 func TestChangesOfOneKeyGetThrough(t *testing.T) {
-	p := newPair(t)
-	key := p.CreateKey(p.alice)
+	p := servicetest.NewPair(t)
+	key := p.CreateKey(p.Alice)
 	const clients, changes = 8, 40
 	var all sync.WaitGroup
 	for c := range clients {
-		n := []*servicetest.Node{p.Node, p.second}[c%2]
+		n := []*servicetest.Node{p.Node, p.Second}[c%2]
 		all.Go(func() {
 			for i := range changes {
 				var err error
 				if tag := fmt.Sprint("c", c); i%2 == 0 {
-					_, err = n.Do(p.alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{tag: fmt.Sprint(i)}})
+					_, err = n.Do(p.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{tag: fmt.Sprint(i)}})
 				} else {
-					_, err = n.Do(p.alice, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key, Description: tag})
+					_, err = n.Do(p.Alice, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key, Description: tag})
 				}
 				if err != nil {
 					t.Errorf("client %d, change %d: %v", c, i, err)
@@ -35,7 +35,7 @@ func TestChangesOfOneKeyGetThrough(t *testing.T) {
 		})
 	}
 	all.Wait()
-	tags := p.must(t, p.alice, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags
+	tags := p.Must(t, p.Alice, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags
 	if len(tags) != clients {
 		t.Errorf("%d tags of %d clients", len(tags), clients)
 	}
@@ -46,7 +46,7 @@ func TestChangesOfOneKeyGetThrough(t *testing.T) {
 func TestFewWaitForOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, servicetest.Options{})
-		key, others := w.CreateKey(w.alice), w.CreateKey(w.bob)
+		key, others := w.CreateKey(w.Alice), w.CreateKey(w.Bob)
 		change := func(who servicetest.Credentials, key string) error {
 			_, err := w.Do(who, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"a": "b"}})
 			return err
@@ -57,34 +57,34 @@ func TestFewWaitForOneKey(t *testing.T) {
 		w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 			if !met { // the first one meets another change, and then has the turn
 				met = true
-				w.touchKey(t, key)
+				w.TouchKey(t, key)
 				return
 			}
 			<-hang
 		}})
 		first := make(chan error, 1)
-		go func() { first <- change(w.alice, key) }()
+		go func() { first <- change(w.Alice, key) }()
 		synctest.Wait()
 		const share, beyond = 64, 5 // of one account, and more
 		answers := make(chan error, share+beyond)
 		for range share - 1 + beyond {
-			go func() { answers <- change(w.alice, key) }()
+			go func() { answers <- change(w.Alice, key) }()
 		}
 		synctest.Wait()
 		if len(answers) != beyond {
 			t.Errorf("%d are turned away, want %d", len(answers), beyond)
 		}
 		for range len(answers) {
-			want(t, "beyond the share", <-answers, kms.CodeThrottled)
+			servicetest.Want(t, "beyond the share", <-answers, kms.CodeThrottled)
 		}
 		time.Sleep(5 * time.Second) // of the bubble's clock
 		synctest.Wait()
 		for range len(answers) {
-			want(t, "in vain", <-answers, kms.CodeUnavailable)
+			servicetest.Want(t, "in vain", <-answers, kms.CodeUnavailable)
 		}
 		let()
-		want(t, "the first", <-first, "")
-		want(t, "another account", change(w.bob, others), "")
-		want(t, "afterwards", change(w.alice, key), "")
+		servicetest.Want(t, "the first", <-first, "")
+		servicetest.Want(t, "another account", change(w.Bob, others), "")
+		servicetest.Want(t, "afterwards", change(w.Alice, key), "")
 	})
 }

@@ -35,19 +35,19 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
 			from := w.Recorded()
 			full(w.Node, lost)
-			call := servicetest.Call(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
+			call := servicetest.Call(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{Description: "once"})
 			call.IdempotencyKey, call.RequestID = "k", "the-first"
 			_, err := w.Service.Do(t.Context(), call)
-			want(t, "the change", err, kms.CodeAuditBlocked)
-			_, err = w.Do(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
-			want(t, "another, meanwhile", err, kms.CodeAuditBlocked)
+			servicetest.Want(t, "the change", err, kms.CodeAuditBlocked)
+			_, err = w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
+			servicetest.Want(t, "another, meanwhile", err, kms.CodeAuditBlocked)
 			if w.Recorded() != from {
 				t.Fatal("records are written")
 			}
 			w.Break(servicetest.Faults{})
 			for range 2 { // what is late stands before the second
-				_, err = w.Do(w.alice, kms.OpGetCallerIdentity, &kms.Empty{})
-				want(t, "once records are written again", err, "")
+				_, err = w.Do(w.Alice, kms.OpGetCallerIdentity, &kms.Empty{})
+				servicetest.Want(t, "once records are written again", err, "")
 			}
 			all := recordsOf(w.Node, from, "CreateKey")
 			if len(all) != 1 || all[0]["requestID"] != "the-first" || (all[0]["errorCode"] == nil) != (lost == nil) {
@@ -55,9 +55,9 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 			}
 			call.RequestID = "the-second"
 			_, err = w.Service.Do(t.Context(), call)
-			want(t, "the repeat", err, "")
+			servicetest.Want(t, "the repeat", err, "")
 			all = recordsOf(w.Node, from, "CreateKey")
-			if len(all) != 2 || all[1]["requestID"] != "the-second" || all[1]["eventID"] == all[0]["eventID"] || len(w.keys(t, w.alice)) != 1 {
+			if len(all) != 2 || all[1]["requestID"] != "the-second" || all[1]["eventID"] == all[0]["eventID"] || len(w.Keys(t, w.Alice)) != 1 {
 				t.Errorf("the trail has %v", all)
 			}
 		})
@@ -67,18 +67,18 @@ func TestAChangeIsOnRecordAfterAll(t *testing.T) {
 // What was only asked for, and refused or not answered, has no record when none can be written: nothing was done.
 func TestNothingDoneIsNotOnRecord(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
+	key := w.CreateKey(w.Alice)
 	from := w.Recorded()
 	w.Break(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }})
-	for _, row := range []verdict{
+	for _, row := range []servicetest.Verdict{
 		{"", kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")}, kms.CodeAuditBlocked, ""},
 		{"", kms.OpDisableKey, &kms.KeyRequest{KeyID: key}, kms.CodeAuditBlocked, ""},
 	} {
-		_, err := w.Do(w.alice, row.op, row.request)
-		want(t, row.op.Name, err, row.code)
+		_, err := w.Do(w.Alice, row.Op, row.Request)
+		servicetest.Want(t, row.Op.Name, err, row.Code)
 	}
 	w.Break(servicetest.Faults{})
-	want(t, "healthy", w.Log.Healthy(), "")
+	servicetest.Want(t, "healthy", w.Log.Healthy(), "")
 	if all := w.Records()[from:]; len(all) != 0 {
 		t.Errorf("the trail has %v", all)
 	}
@@ -88,11 +88,11 @@ func TestNothingDoneIsNotOnRecord(t *testing.T) {
 func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 	for name, lost := range map[string]error{"done": nil, "outcome unknown": kms.Errorf(kms.CodeOutcomeUnknown, "The test loses the answer.")} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t)
-			c := p.newChores(t)
-			p.Advance(100 * days)
+			p := servicetest.NewPair(t)
+			c := p.NewChores(t)
+			p.Advance(100 * servicetest.Day)
 			uncertain := 0
-			for range c.events() {
+			for range c.Events() {
 				full(p.Node, lost)
 				if err := p.RunDue(t.Context()); err == nil {
 					t.Error("it could be recorded")
@@ -101,11 +101,11 @@ func TestScheduledWorkIsOnRecordAfterAll(t *testing.T) {
 					uncertain++
 				}
 				p.Break(servicetest.Faults{})
-				want(t, "once records are written again", p.Log.Healthy(), "")
-				want(t, "catching up", p.CatchUp(t.Context()), "")
+				servicetest.Want(t, "once records are written again", p.Log.Healthy(), "")
+				servicetest.Want(t, "catching up", p.CatchUp(t.Context()), "")
 			}
-			p.runDue(t, p.Node, p.second)
-			c.done(t, p.world, uncertain, p.Node, p.second)
+			p.MustRunDue(t, p.Node, p.Second)
+			c.WantDone(t, p.World, uncertain, p.Node, p.Second)
 		})
 	}
 }
@@ -115,11 +115,11 @@ func TestAManagedKeyIsOnRecordAfterAll(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	from := w.Recorded()
 	full(w.Node, nil)
-	_, err := w.Do(w.alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: managedAlias, Plaintext: []byte("p")})
-	want(t, "its first use", err, kms.CodeAuditBlocked)
+	_, err := w.Do(w.Alice, kms.OpEncrypt, &kms.EncryptRequest{KeyID: servicetest.ManagedAlias, Plaintext: []byte("p")})
+	servicetest.Want(t, "its first use", err, kms.CodeAuditBlocked)
 	w.Break(servicetest.Faults{})
-	want(t, "healthy", w.Log.Healthy(), "")
-	if all := w.Records()[from:]; len(all) != 1 || all[0]["eventName"] != "CreateKey" || !strings.Contains(string(w.Lines()), w.describeAs(t, w.alice, managedAlias).KeyID) {
+	servicetest.Want(t, "healthy", w.Log.Healthy(), "")
+	if all := w.Records()[from:]; len(all) != 1 || all[0]["eventName"] != "CreateKey" || !strings.Contains(string(w.Lines()), w.DescribeAs(t, w.Alice, servicetest.ManagedAlias).KeyID) {
 		t.Errorf("the trail has %v", all)
 	}
 }

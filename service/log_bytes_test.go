@@ -20,7 +20,7 @@ func TestBytesInTheLog(t *testing.T) {
 		key = n.CreateKey(c.Root)
 	}
 	_, err := n.Do(c.Root, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
-	want(t, "disable", err, "")
+	servicetest.Want(t, "disable", err, "")
 	for _, entry := range []struct {
 		name string
 		txns []fsm.Txn

@@ -1,12 +1,17 @@
 package service_test
 
 import (
-	"runtime/debug"
 	"testing"
+
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// TestMain trades memory for time: these tests make much garbage beside a small heap.
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(800)
-	m.Run()
+func TestMain(m *testing.M) { servicetest.Main(m) }
+
+// world adds the helpers of this package to servicetest.World.
+type world struct{ *servicetest.World }
+
+func newWorld(t testing.TB, o servicetest.Options) *world {
+	t.Helper()
+	return &world{servicetest.NewWorld(t, o)}
 }

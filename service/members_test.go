@@ -80,7 +80,7 @@ var given = map[string]any{
 	"Part":                               9,
 	"InitToken":                          kms.SensitiveString("the init token"),
 	"Path":                               "/a/path/",
-	"PermissionsBoundary":                "arn:aws:iam::" + aliceID + ":policy/boundary",
+	"PermissionsBoundary":                "arn:aws:iam::" + servicetest.AliceID + ":policy/boundary",
 	"Description":                        "a description",
 	"EncryptionContext":                  map[string]string{"tenant": "seven"},
 	"Tags":                               map[string]string{"a": "tagged"},
@@ -95,12 +95,12 @@ var given = map[string]any{
 	"CreateKeyRequest.KeySpec":           kms.HMAC256,
 	"CreateKeyRequest.KeyUsage":          kms.EncryptDecrypt,
 	"CreateKeyRequest.Origin":            kms.OriginExternal,
-	"Policy":                             allowAll,
-	"CreateKeyRequest.Policy":            defaultPolicy(aliceID),
-	"ReplicateKeyRequest.Policy":         defaultPolicy(aliceID),
+	"Policy":                             servicetest.AllowAll,
+	"CreateKeyRequest.Policy":            servicetest.DefaultPolicy(servicetest.AliceID),
+	"ReplicateKeyRequest.Policy":         servicetest.DefaultPolicy(servicetest.AliceID),
 	"PolicyName":                         "default",
 	"TransitiveTagKeys":                  []string{"team"},
-	"PolicyARNs":                         []string{"arn:aws:iam::" + aliceID + ":policy/narrow"},
+	"PolicyARNs":                         []string{"arn:aws:iam::" + servicetest.AliceID + ":policy/narrow"},
 	"RotationPeriodInDays":               new(99),
 	"PendingWindowInDays":                new(9),
 	"IncludeKeyMaterial":                 "ALL_KEY_MATERIAL",
@@ -116,7 +116,7 @@ var given = map[string]any{
 	"Metadata":                           map[string]string{"a": "noted"},
 	"KeyMaterialDescription":             "from the vault",
 	"GrantID":                            strings.Repeat("0c", 32),
-	"ListGrantsRequest.GranteePrincipal": "arn:aws:iam::" + bobID + ":user/grantee",
+	"ListGrantsRequest.GranteePrincipal": "arn:aws:iam::" + servicetest.BobID + ":user/grantee",
 	"Constraints":                        &kms.GrantConstraints{EncryptionContextSubset: map[string]string{"c": "constrained"}},
 	"CreateGrantRequest.Name":            "grant-name",
 	"NumberOfBytes":                      new(77),
@@ -125,7 +125,7 @@ var given = map[string]any{
 	"SignatureFormat":                    kms.SignatureRaw,
 	"TagFilters":                         []kms.TagFilter{{Key: "filtered", Values: []string{"by value"}}},
 	"ResourceTypeFilters":                []string{"kms:key"},
-	"ResourceARNList":                    []string{"arn:aws:kms:us-east-1:" + aliceID + ":key/x"},
+	"ResourceARNList":                    []string{"arn:aws:kms:us-east-1:" + servicetest.AliceID + ":key/x"},
 	"ResourcesPerPage":                   18,
 	"TagsPerPage":                        119,
 	"PaginationToken":                    "cGFnZQ",
@@ -134,7 +134,7 @@ var given = map[string]any{
 	"StartTime":                           "2026-01-02T03:04:05Z",
 	"EndTime":                             "2027-01-02T03:04:05Z",
 	"DestructionStatusRequest.KeyID":      "0f0e0d0c-0b0a-4908-8706-050403020100",
-	"LookupEventsRequest.Principal":       "arn:aws:iam::" + aliceID + ":user/looked-for",
+	"LookupEventsRequest.Principal":       "arn:aws:iam::" + servicetest.AliceID + ":user/looked-for",
 	"LookupEventsRequest.EventName":       "LookedFor",
 	"LookupEventsRequest.SourceIPAddress": "192.0.2.78",
 	"LookupEventsRequest.ErrorCode":       "looked_for",
@@ -223,10 +223,10 @@ func words(v reflect.Value) (all []string) {
 // Every member of every operation's request is in its audit record, by its value, unless it is excused; what is excused is
 // in none.
 func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
-	w := newWorld(t, servicetest.Options{Regions: twoRegions.Regions})
-	key := w.CreateKey(w.alice)
-	ciphertext := w.encrypt(t, w.alice, key, "p", nil)
-	all := requests(key, "alias/a", ciphertext)
+	w := newWorld(t, servicetest.Options{Regions: servicetest.TwoRegions.Regions})
+	key := w.CreateKey(w.Alice)
+	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
+	all := servicetest.Requests(key, "alias/a", ciphertext)
 	used := map[string]bool{}
 	for _, op := range slices.Concat(kms.Operations, kms.AWSOperations) {
 		right := rightOf(t, all, op)
@@ -242,12 +242,12 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 				continue
 			}
 			before := len(w.Lines())
-			who := w.alice
+			who := w.Alice
 			if op.Resource == kms.ResourceCluster {
 				who = w.Root
 			}
 			if op == kms.OpSeal {
-				who = w.alice // denied: the walk goes on
+				who = w.Alice // denied: the walk goes on
 			}
 			_, err := w.Do(who, op, q.Interface())
 			text := w.Lines()[before:]
@@ -260,7 +260,7 @@ func TestEveryMemberIsRecordedOrExcused(t *testing.T) {
 			if why := excuse(of.Name(), member.Name); why != "" {
 				used[of.Name()+"."+member.Name], used["*."+member.Name] = true, true
 				for _, word := range words(q.Elem().Field(i)) {
-					if shows(text, word) {
+					if servicetest.Shows(text, word) {
 						t.Errorf("%s: the record shows %s.%s, which is excused as %s", op.Name, of.Name(), member.Name, why)
 					}
 				}
@@ -294,7 +294,7 @@ func mend(request any) {
 	case *kms.RevokeGrantRequest:
 		q.GrantID = strings.Repeat("0e", 32)
 	case *kms.RetireGrantRequest:
-		q.KeyID, q.GrantID = "arn:aws:kms:us-east-1:"+aliceID+":key/00000000-0000-4000-8000-000000000001", strings.Repeat("0e", 32)
+		q.KeyID, q.GrantID = "arn:aws:kms:us-east-1:"+servicetest.AliceID+":key/00000000-0000-4000-8000-000000000001", strings.Repeat("0e", 32)
 	case *kms.DeleteImportedKeyMaterialRequest:
 		q.KeyMaterialID = strings.Repeat("0e", 32)
 	}

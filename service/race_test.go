@@ -12,71 +12,6 @@ import (
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// touch writes a record again as it is, behind the node's back: another node's change.
-func (w *world) touch(t *testing.T, ref func(catalog.IDs) fsm.Ref, change func(body any)) {
-	t.Helper()
-	b := w.Barrier()
-	defer b.Wipe()
-	r := ref(catalog.NewIDs(b))
-	state := w.State()
-	old, ok := state.Get(r.Kind, r.ID)
-	if !ok {
-		t.Errorf("there is no %v", r)
-		return
-	}
-	v := w.Catalog.View()
-	body, err := v.Open(r)
-	if err != nil {
-		t.Errorf("open %v: %v", r, err)
-		return
-	}
-	change(body)
-	write, err := catalog.Write(b, r, max(old.Revision, state.Index())+1, body, old.Scopes...)
-	if err != nil {
-		t.Errorf("seal %v: %v", r, err)
-		return
-	}
-	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test.touched", Based: state.LogTime(), Writes: []fsm.Write{write}})
-}
-
-var aliceScope = kms.Scope{Account: aliceID, Region: "us-east-1"}
-
-func (w *world) touchKey(t *testing.T, key string) {
-	w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(aliceScope, key) }, func(any) {})
-}
-
-// repolicy gives a key of alice's another policy than the default one, which nobody evaluates.
-func (w *world) repolicy(t *testing.T, key string) {
-	t.Helper()
-	b := w.Barrier()
-	defer b.Wipe()
-	ids, state := catalog.NewIDs(b), w.State()
-	ref := ids.Key(aliceScope, key)
-	old, ok := state.Get(ref.Kind, ref.ID)
-	if !ok {
-		t.Errorf("there is no %v", ref)
-		return
-	}
-	body, err := w.Catalog.View().Open(ref)
-	if err != nil {
-		t.Errorf("open %v: %v", ref, err)
-		return
-	}
-	body.(*kms.Key).DefaultPolicy = false
-	revision := max(old.Revision, state.Index()) + 1
-	keyWrite, err := catalog.Write(b, ref, revision, body, old.Scopes...)
-	if err != nil {
-		t.Errorf("seal %v: %v", ref, err)
-		return
-	}
-	policyWrite, err := catalog.Write(b, ids.Policy(aliceScope, key), revision, &kms.Policy{Schema: 1, Scope: aliceScope, KeyID: key, Document: "{}"})
-	if err != nil {
-		t.Errorf("seal a policy: %v", err)
-		return
-	}
-	w.Commit(&fsm.Txn{ID: servicetest.NewTxnID(), Event: "test.policy", Based: state.LogTime(), Writes: []fsm.Write{keyWrite, policyWrite}})
-}
-
 // A change conflicts with every record that its decision read, the ones it does not write too, and
 // is decided again on what is there then.
 func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
@@ -88,10 +23,14 @@ func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
 		op     *kms.Operation
 		code   kms.Code // of the second decision
 	}{
-		{"account", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref { return ids.Account(aliceID) }, disabled, kms.OpCreateKey, kms.CodeUnauthenticated},
-		{"account, of a key", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref { return ids.Account(aliceID) }, disabled, kms.OpDisableKey, kms.CodeUnauthenticated},
+		{"account", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref {
+			return ids.Account(servicetest.AliceID)
+		}, disabled, kms.OpCreateKey, kms.CodeUnauthenticated},
+		{"account, of a key", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref {
+			return ids.Account(servicetest.AliceID)
+		}, disabled, kms.OpDisableKey, kms.CodeUnauthenticated},
 		{"identity", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref {
-			return ids.Identity(aliceID, "")
+			return ids.Identity(servicetest.AliceID, "")
 		},
 			func(body any) { body.(*kms.Identity).Disabled = true }, kms.OpCreateAlias, kms.CodeUnauthenticated},
 		{"credential", func(ids catalog.IDs, _ string, who servicetest.Credentials) fsm.Ref {
@@ -100,30 +39,32 @@ func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
 		{"policy", nil, nil, kms.OpDisableKey, kms.CodeAccessDenied},
 		{"policy, of an alias's key", nil, nil, kms.OpCreateAlias, kms.CodeAccessDenied},
 		{"policy, of the key that is left", nil, nil, kms.OpDeleteAlias, kms.CodeAccessDenied},
-		{"key, touched", func(ids catalog.IDs, key string, _ servicetest.Credentials) fsm.Ref { return ids.Key(aliceScope, key) }, func(any) {}, kms.OpCreateAlias, ""},
+		{"key, touched", func(ids catalog.IDs, key string, _ servicetest.Credentials) fsm.Ref {
+			return ids.Key(servicetest.AliceScope, key)
+		}, func(any) {}, kms.OpCreateAlias, ""},
 		{"alias, touched", func(ids catalog.IDs, _ string, _ servicetest.Credentials) fsm.Ref {
-			return ids.Alias(aliceScope, "alias/a")
+			return ids.Alias(servicetest.AliceScope, "alias/a")
 		}, func(any) {}, kms.OpUpdateAlias, ""},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			w := newWorld(t, servicetest.Options{})
-			key := w.CreateKey(w.alice)
-			_, err := w.Do(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
-			want(t, "alias", err, "")
+			key := w.CreateKey(w.Alice)
+			_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
+			servicetest.Want(t, "alias", err, "")
 			var once sync.Once
 			w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 				once.Do(func() {
 					if row.ref == nil {
-						w.repolicy(t, key)
+						w.SwapKeyPolicy(t, key)
 						return
 					}
-					w.touch(t, func(ids catalog.IDs) fsm.Ref { return row.ref(ids, key, w.alice) }, row.change)
+					w.Touch(t, func(ids catalog.IDs) fsm.Ref { return row.ref(ids, key, w.Alice) }, row.change)
 				})
 			}})
 			before := w.Counts().Proposals
-			_, err = w.Do(w.alice, row.op, requests(key, "alias/a", nil)[row.op])
-			want(t, row.op.Name, err, row.code)
+			_, err = w.Do(w.Alice, row.op, servicetest.Requests(key, "alias/a", nil)[row.op])
+			servicetest.Want(t, row.op.Name, err, row.code)
 			proposals := w.Counts().Proposals - before
 			if row.code == "" && proposals != 2 || row.code != "" && proposals != 1 {
 				t.Errorf("%d proposals", proposals)
@@ -135,18 +76,18 @@ func TestConflictsWithWhatWasOnlyRead(t *testing.T) {
 // A key that was named by an alias is the key that the alias names when the change is made.
 func TestAliasMovesUnderAChange(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	first, second := w.CreateKey(w.alice), w.CreateKey(w.alice)
-	_, err := w.Do(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: first})
-	want(t, "alias", err, "")
+	first, second := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
+	_, err := w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: first})
+	servicetest.Want(t, "alias", err, "")
 	var once sync.Once
 	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
 		once.Do(func() {
-			w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Alias(aliceScope, "alias/a") },
+			w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Alias(servicetest.AliceScope, "alias/a") },
 				func(body any) { body.(*kms.Alias).KeyID = second })
 		})
 	}})
-	answer, err := w.Do(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/a"})
-	want(t, "disable", err, "")
+	answer, err := w.Do(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/a"})
+	servicetest.Want(t, "disable", err, "")
 	if got := answer.(*kms.KeyAnswer).Key.KeyID; got != second {
 		t.Errorf("disabled %s, the alias names %s", got, second)
 	}
@@ -157,12 +98,12 @@ func TestAliasMovesUnderAChange(t *testing.T) {
 func TestTwoWriters(t *testing.T) {
 	for _, lagging := range []bool{false, true} {
 		w := newWorld(t, servicetest.Options{})
-		key := w.CreateKey(w.alice)
+		key := w.CreateKey(w.Alice)
 		first := w.Cluster.Node(servicetest.Options{})
 		first.Lag(lagging)
-		w.CreateKey(w.alice)
+		w.CreateKey(w.Alice)
 		create := func(n *servicetest.Node) error {
-			_, err := n.Do(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
+			_, err := n.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
 			return err
 		}
 		var once sync.Once
@@ -173,20 +114,20 @@ func TestTwoWriters(t *testing.T) {
 				}
 			})
 		}})
-		want(t, "the second one", create(w.Node), kms.CodeAlreadyExists)
+		servicetest.Want(t, "the second one", create(w.Node), kms.CodeAlreadyExists)
 	}
 }
 
 // A limit holds against writers who all saw room for one more.
 func TestLimitUnderRace(t *testing.T) {
 	w := newWorld(t, servicetest.Options{MaxKeys: 2})
-	w.CreateKey(w.alice)
+	w.CreateKey(w.Alice)
 	other := w.Cluster.Node(servicetest.Options{MaxKeys: 2})
-	want(t, "catch up", other.CatchUp(t.Context()), "")
+	servicetest.Want(t, "catch up", other.CatchUp(t.Context()), "")
 	var once sync.Once
-	other.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { w.CreateKey(w.alice) }) }})
-	_, err := other.Do(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
-	want(t, "the third key", err, kms.CodeLimitExceeded)
+	other.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { once.Do(func() { w.CreateKey(w.Alice) }) }})
+	_, err := other.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{})
+	servicetest.Want(t, "the third key", err, kms.CodeLimitExceeded)
 }
 
 // Creating keys in one account conflicts with nothing.
@@ -198,7 +139,7 @@ func TestConcurrentCreatesDoNotConflict(t *testing.T) {
 	for range writers {
 		wg.Go(func() {
 			for range each {
-				if _, err := w.Do(w.alice, kms.OpCreateKey, &kms.CreateKeyRequest{}); err != nil {
+				if _, err := w.Do(w.Alice, kms.OpCreateKey, &kms.CreateKeyRequest{}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -208,7 +149,7 @@ func TestConcurrentCreatesDoNotConflict(t *testing.T) {
 	if n := w.Counts().Proposals - before; n != writers*each {
 		t.Errorf("%d proposals for %d keys", n, writers*each)
 	}
-	if n := len(w.keys(t, w.alice)); n != writers*each {
+	if n := len(w.Keys(t, w.Alice)); n != writers*each {
 		t.Errorf("%d keys", n)
 	}
 }
@@ -216,8 +157,8 @@ func TestConcurrentCreatesDoNotConflict(t *testing.T) {
 // One idempotency key makes one change, whatever comes between, and is answered from what the first
 // request wrote.
 func TestIdempotency(t *testing.T) {
-	w := newWorld(t, twoRegions)
-	key, other := w.CreateKey(w.alice), w.CreateKey(w.alice)
+	w := newWorld(t, servicetest.TwoRegions)
+	key, other := w.CreateKey(w.Alice), w.CreateKey(w.Alice)
 	do := func(n *servicetest.Node, who servicetest.Credentials, op *kms.Operation, id string, request any) (any, error) {
 		call := servicetest.Call(who, op, request)
 		call.IdempotencyKey = id
@@ -227,17 +168,17 @@ func TestIdempotency(t *testing.T) {
 		}
 		return result.Answer, nil
 	}
-	second := w.Cluster.Node(twoRegions)
-	regional, external := w.make(t, w.alice, regionalKey).KeyID, &topic{name: w.make(t, w.alice, externalKey).KeyID}
-	wrap(t, w, w.alice, external)
-	grant := &topic{id: other}
-	granted(t, w, w.alice, grant)
-	leaving := &topic{id: other}
-	leaving.grantID = w.must(t, w.alice, kms.OpCreateGrant, grantRequest(other)).(*kms.CreateGrantAnswer).GrantID
-	w.encrypt(t, w.alice, other, "a use that the deletion tells of", nil)
+	second := w.Cluster.Node(servicetest.TwoRegions)
+	regional, external := w.NewKey(t, w.Alice, servicetest.RegionalKey).KeyID, &servicetest.Subject{Name: w.NewKey(t, w.Alice, servicetest.ExternalKey).KeyID}
+	servicetest.PrepareImport(t, w.World, w.Alice, external)
+	grant := &servicetest.Subject{ID: other}
+	servicetest.PrepareGrant(t, w.World, w.Alice, grant)
+	leaving := &servicetest.Subject{ID: other}
+	leaving.GrantID = w.Must(t, w.Alice, kms.OpCreateGrant, servicetest.GrantRequest(other)).(*kms.CreateGrantAnswer).GrantID
+	w.Encrypt(t, w.Alice, other, "a use that the deletion tells of", nil)
 	byOther := func() any { return &kms.KeyRequest{KeyID: other} }
 	imported := func() any {
-		return &kms.ImportKeyMaterialRequest{KeyID: external.name, ImportToken: external.token, EncryptedKeyMaterial: external.wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
+		return &kms.ImportKeyMaterialRequest{KeyID: external.Name, ImportToken: external.Token, EncryptedKeyMaterial: external.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
 	}
 	type row struct {
 		who     servicetest.Credentials
@@ -246,56 +187,60 @@ func TestIdempotency(t *testing.T) {
 		other   any // another request
 	}
 	rows := []row{
-		{w.alice, kms.OpCreateKey, func() any {
+		{w.Alice, kms.OpCreateKey, func() any {
 			return &kms.CreateKeyRequest{Description: "x", Tags: map[string]string{"a": "1", "b": "2"}}
 		}, &kms.CreateKeyRequest{Description: "x", Tags: map[string]string{"a": "1"}}},
-		{w.alice, kms.OpCreateAlias, func() any { return &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key} },
+		{w.Alice, kms.OpCreateAlias, func() any { return &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key} },
 			&kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: other}},
-		{w.alice, kms.OpUpdateAlias, func() any { return &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: other} },
+		{w.Alice, kms.OpUpdateAlias, func() any { return &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: other} },
 			&kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: other}},
-		{w.alice, kms.OpDisableKey, func() any { return &kms.KeyRequest{KeyID: "alias/a"} }, &kms.KeyRequest{KeyID: other}},
-		{w.alice, kms.OpEnableKey, func() any { return &kms.KeyRequest{KeyID: other} }, &kms.KeyRequest{KeyID: key}},
-		{w.alice, kms.OpDeleteAlias, func() any { return &kms.DeleteAliasRequest{AliasName: "alias/a"} }, &kms.DeleteAliasRequest{AliasName: "alias/b"}},
-		{w.alice, kms.OpUpdateKeyDescription, func() any { return &kms.UpdateKeyDescriptionRequest{KeyID: other, Description: "d"} },
+		{w.Alice, kms.OpDisableKey, func() any { return &kms.KeyRequest{KeyID: "alias/a"} }, &kms.KeyRequest{KeyID: other}},
+		{w.Alice, kms.OpEnableKey, func() any { return &kms.KeyRequest{KeyID: other} }, &kms.KeyRequest{KeyID: key}},
+		{w.Alice, kms.OpDeleteAlias, func() any { return &kms.DeleteAliasRequest{AliasName: "alias/a"} }, &kms.DeleteAliasRequest{AliasName: "alias/b"}},
+		{w.Alice, kms.OpUpdateKeyDescription, func() any { return &kms.UpdateKeyDescriptionRequest{KeyID: other, Description: "d"} },
 			&kms.UpdateKeyDescriptionRequest{KeyID: other, Description: "e"}},
-		{w.alice, kms.OpPutKeyPolicy, func() any { return &kms.PutKeyPolicyRequest{KeyID: other, Policy: defaultPolicy(aliceID)} },
-			&kms.PutKeyPolicyRequest{KeyID: key, Policy: defaultPolicy(aliceID)}},
-		{w.alice, kms.OpTagResource, func() any { return &kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b", "c": "d"}} },
+		{w.Alice, kms.OpPutKeyPolicy, func() any {
+			return &kms.PutKeyPolicyRequest{KeyID: other, Policy: servicetest.DefaultPolicy(servicetest.AliceID)}
+		},
+			&kms.PutKeyPolicyRequest{KeyID: key, Policy: servicetest.DefaultPolicy(servicetest.AliceID)}},
+		{w.Alice, kms.OpTagResource, func() any { return &kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b", "c": "d"}} },
 			&kms.TagResourceRequest{KeyID: other, Tags: map[string]string{"a": "b"}}},
-		{w.alice, kms.OpUntagResource, func() any { return &kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"a"}} },
+		{w.Alice, kms.OpUntagResource, func() any { return &kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"a"}} },
 			&kms.UntagResourceRequest{KeyID: other, TagKeys: []string{"c"}}},
-		{w.alice, kms.OpEnableKeyRotation, func() any { return &kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(100)} },
+		{w.Alice, kms.OpEnableKeyRotation, func() any { return &kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(100)} },
 			&kms.EnableKeyRotationRequest{KeyID: other, RotationPeriodInDays: new(101)}},
-		{w.alice, kms.OpDisableKeyRotation, byOther, &kms.KeyRequest{KeyID: key}},
-		{w.alice, kms.OpRotateKeyOnDemand, byOther, &kms.KeyRequest{KeyID: key}},
-		{w.alice, kms.OpCreateGrant, func() any { return grantRequest(other) }, grantRequest(key)},
-		{w.alice, kms.OpRevokeGrant, func() any { return &kms.RevokeGrantRequest{KeyID: other, GrantID: grant.grantID} },
-			&kms.RevokeGrantRequest{KeyID: other, GrantID: leaving.grantID}},
-		{w.alice, kms.OpRetireGrant, func() any { return &kms.RetireGrantRequest{KeyID: other, GrantID: leaving.grantID} },
-			&kms.RetireGrantRequest{KeyID: other, GrantID: grant.grantID}},
-		{w.alice, kms.OpImportKeyMaterial, imported, &kms.ImportKeyMaterialRequest{KeyID: external.name, ImportToken: external.token,
-			EncryptedKeyMaterial: external.wrapped, ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: "other"}},
-		{w.alice, kms.OpDeleteImportedKeyMaterial, func() any { return &kms.DeleteImportedKeyMaterialRequest{KeyID: external.name} },
+		{w.Alice, kms.OpDisableKeyRotation, byOther, &kms.KeyRequest{KeyID: key}},
+		{w.Alice, kms.OpRotateKeyOnDemand, byOther, &kms.KeyRequest{KeyID: key}},
+		{w.Alice, kms.OpCreateGrant, func() any { return servicetest.GrantRequest(other) }, servicetest.GrantRequest(key)},
+		{w.Alice, kms.OpRevokeGrant, func() any { return &kms.RevokeGrantRequest{KeyID: other, GrantID: grant.GrantID} },
+			&kms.RevokeGrantRequest{KeyID: other, GrantID: leaving.GrantID}},
+		{w.Alice, kms.OpRetireGrant, func() any { return &kms.RetireGrantRequest{KeyID: other, GrantID: leaving.GrantID} },
+			&kms.RetireGrantRequest{KeyID: other, GrantID: grant.GrantID}},
+		{w.Alice, kms.OpImportKeyMaterial, imported, &kms.ImportKeyMaterialRequest{KeyID: external.Name, ImportToken: external.Token,
+			EncryptedKeyMaterial: external.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire, KeyMaterialDescription: "other"}},
+		{w.Alice, kms.OpDeleteImportedKeyMaterial, func() any { return &kms.DeleteImportedKeyMaterialRequest{KeyID: external.Name} },
 			&kms.DeleteImportedKeyMaterialRequest{KeyID: key}},
-		{w.alice, kms.OpReplicateKey, func() any { return &kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: secondRegion} },
-			&kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: secondRegion, Description: "other"}},
-		{w.alice, kms.OpUpdatePrimaryRegion, func() any { return &kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: secondRegion} },
-			&kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: firstRegion}},
-		{w.alice, kms.OpScheduleKeyDeletion, func() any { return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(8)} },
+		{w.Alice, kms.OpReplicateKey, func() any { return &kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: servicetest.SecondRegion} },
+			&kms.ReplicateKeyRequest{KeyID: regional, ReplicaRegion: servicetest.SecondRegion, Description: "other"}},
+		{w.Alice, kms.OpUpdatePrimaryRegion, func() any {
+			return &kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: servicetest.SecondRegion}
+		},
+			&kms.UpdatePrimaryRegionRequest{KeyID: regional, PrimaryRegion: servicetest.FirstRegion}},
+		{w.Alice, kms.OpScheduleKeyDeletion, func() any { return &kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(8)} },
 			&kms.ScheduleKeyDeletionRequest{KeyID: other, PendingWindowInDays: new(9)}},
-		{w.alice, kms.OpCancelKeyDeletion, byOther, &kms.KeyRequest{KeyID: key}},
+		{w.Alice, kms.OpCancelKeyDeletion, byOther, &kms.KeyRequest{KeyID: key}},
 		{w.Root, kms.OpResetKeyPolicy, func() any {
 			return &kms.ResetKeyPolicyRequest{KeyID: key, KeyShares: []kms.SensitiveString{w.KeyShare()}}
 		}, &kms.ResetKeyPolicyRequest{KeyID: other, KeyShares: []kms.SensitiveString{w.KeyShare()}}},
 		{w.Root, kms.OpCreateAccount, func() any { return &kms.CreateAccountRequest{Name: "n"} }, &kms.CreateAccountRequest{Name: "m"}},
-		{w.Root, kms.OpDisableAccount, func() any { return &kms.AccountRequest{AccountID: bobID} }, &kms.AccountRequest{AccountID: aliceID}},
+		{w.Root, kms.OpDisableAccount, func() any { return &kms.AccountRequest{AccountID: servicetest.BobID} }, &kms.AccountRequest{AccountID: servicetest.AliceID}},
 		{w.Root, kms.OpPutSetting, func() any { return &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "5s"} },
 			&kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "6s"}},
 	}
-	for op, r := range identityRights() {
+	for op, r := range servicetest.IdentityRequests() {
 		if op.Mutates {
-			s := w.topic(t, w.alice, op, "alias/"+op.Name)
-			next := row{w.alice, op, func() any { return r.request(s) }, differing(r, s)}
+			s := w.NewSubject(t, w.Alice, op, "alias/"+op.Name)
+			next := row{w.Alice, op, func() any { return r.Request(s) }, differing(r, s)}
 			if op == kms.OpCreateAccountAlias { // in the place of the one that another is to delete
 				rows = append(rows, next)
 			} else {
@@ -303,46 +248,46 @@ func TestIdempotency(t *testing.T) {
 			}
 		}
 	}
-	for op, r := range rights {
+	for op, r := range servicetest.ValidRequests {
 		if op.Mutates && op.Resource == kms.ResourceSecret {
-			s := w.topic(t, w.alice, op, "alias/"+op.Name)
-			rows = append(rows, row{w.alice, op, func() any { return r.request(s) }, differing(r, s)})
+			s := w.NewSubject(t, w.Alice, op, "alias/"+op.Name)
+			rows = append(rows, row{w.Alice, op, func() any { return r.Request(s) }, differing(r, s)})
 		}
 	}
 	seen := map[*kms.Operation]bool{}
 	for _, row := range rows {
 		seen[row.op] = true
 		first, err := do(w.Node, row.who, row.op, "id", row.request())
-		want(t, row.op.Name, err, "")
+		servicetest.Want(t, row.op.Name, err, "")
 		for _, n := range []*servicetest.Node{w.Node, second} {
 			again, err := do(n, row.who, row.op, "id", row.request())
-			want(t, row.op.Name+" again", err, "")
+			servicetest.Want(t, row.op.Name+" again", err, "")
 			if !reflect.DeepEqual(again, first) && !freshToken(again, first) {
 				t.Errorf("%s: first %+v, again %+v", row.op.Name, first, again)
 			}
 		}
 		_, err = do(w.Node, row.who, row.op, "id", row.other)
-		want(t, row.op.Name+", another request", err, kms.CodeIdempotencyMismatch)
+		servicetest.Want(t, row.op.Name+", another request", err, kms.CodeIdempotencyMismatch)
 	}
 	for _, op := range kms.Operations {
-		if op.Mutates && !seen[op] && !slices.Contains(acting, op) && verdictOn(op) == "" {
+		if op.Mutates && !seen[op] && !slices.Contains(acting, op) && servicetest.ExpectedCode(op) == "" {
 			t.Errorf("%s has no row", op.Name)
 		}
 	}
 	// Another principal's key of the same spelling is another key.
 	carol := w.CreateAccount("555555555555")
 	_, err := do(w.Node, carol, kms.OpCreateKey, "id", &kms.CreateKeyRequest{})
-	want(t, "another principal", err, "")
-	if n := len(w.keys(t, carol)); n != 1 {
+	servicetest.Want(t, "another principal", err, "")
+	if n := len(w.Keys(t, carol)); n != 1 {
 		t.Errorf("%d keys", n)
 	}
 }
 
 // differing returns another request of an operation, on what has another name.
-func differing(r right, s *topic) any {
+func differing(r servicetest.ValidRequest, s *servicetest.Subject) any {
 	other := *s
-	other.n = "other"
-	return r.request(&other)
+	other.Identity = "other"
+	return r.Request(&other)
 }
 
 // freshToken reports whether two answers name the same grant with different tokens.
@@ -355,44 +300,44 @@ func freshToken(again, first any) bool {
 // the alias exists, but it is the retry's own.
 func TestRetryAfterUnknownOutcome(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	call := servicetest.Call(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
+	key := w.CreateKey(w.Alice)
+	call := servicetest.Call(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
 	call.IdempotencyKey = "id"
 	w.Break(servicetest.Faults{AfterPropose: func(*fsm.Txn) error {
 		return kms.Errorf(kms.CodeOutcomeUnknown, "The leader did not answer.")
 	}})
 	_, err := w.Service.Do(t.Context(), call)
-	want(t, "first", err, kms.CodeOutcomeUnknown)
+	servicetest.Want(t, "first", err, kms.CodeOutcomeUnknown)
 	w.Break(servicetest.Faults{})
-	n := w.behind(t)
-	_, err = w.Do(w.alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
-	want(t, "delete", err, "")
+	n := w.LaggingNode(t)
+	_, err = w.Do(w.Alice, kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/a"})
+	servicetest.Want(t, "delete", err, "")
 	for _, node := range []*servicetest.Node{w.Node, n} {
 		result, err := node.Service.Do(t.Context(), call)
-		want(t, "retry", err, "")
+		servicetest.Want(t, "retry", err, "")
 		if a := result.Answer.(*kms.AliasAnswer).Alias; a.AliasName != "alias/a" || a.TargetKeyID != key {
 			t.Errorf("answered %+v", a)
 		}
 	}
-	_, err = w.Do(w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/a"})
-	want(t, "the alias stays deleted", err, kms.CodeNotFound)
+	_, err = w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/a"})
+	servicetest.Want(t, "the alias stays deleted", err, kms.CodeNotFound)
 }
 
 // A retry is an access: the rights to it are decided again.
 func TestRetryIsAuthorizedAgain(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	call := servicetest.Call(w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	key := w.CreateKey(w.Alice)
+	call := servicetest.Call(w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	call.IdempotencyKey = "id"
 	_, err := w.Service.Do(t.Context(), call)
-	want(t, "first", err, "")
-	w.repolicy(t, key)
+	servicetest.Want(t, "first", err, "")
+	w.SwapKeyPolicy(t, key)
 	_, err = w.Service.Do(t.Context(), call)
-	want(t, "retry after the policy changed", err, kms.CodeAccessDenied)
-	_, err = w.Do(w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: aliceID})
-	want(t, "disable", err, "")
+	servicetest.Want(t, "retry after the policy changed", err, kms.CodeAccessDenied)
+	_, err = w.Do(w.Root, kms.OpDisableAccount, &kms.AccountRequest{AccountID: servicetest.AliceID})
+	servicetest.Want(t, "disable", err, "")
 	_, err = w.Service.Do(t.Context(), call)
-	want(t, "retry after the account was disabled", err, kms.CodeUnauthenticated)
+	servicetest.Want(t, "retry after the account was disabled", err, kms.CodeUnauthenticated)
 }
 
 // acting are the changes that the cluster makes by itself: doing them again changes nothing more, so no key of a retry counts.

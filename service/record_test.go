@@ -15,8 +15,8 @@ func TestRecordsAreShort(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
 	const long, most = 64 << 10, 8 << 10
 	text := reflect.ValueOf(strings.Repeat("x", long))
-	key := w.CreateKey(w.alice)
-	for op, request := range requests(key, "alias/a", nil) {
+	key := w.CreateKey(w.Alice)
+	for op, request := range servicetest.Requests(key, "alias/a", nil) {
 		right := reflect.ValueOf(request).Elem()
 		for i := range right.NumField() {
 			q := reflect.New(right.Type())
@@ -34,7 +34,7 @@ func TestRecordsAreShort(t *testing.T) {
 				continue
 			}
 			before := len(w.Lines())
-			_, err := w.Do(w.alice, op, q.Interface())
+			_, err := w.Do(w.Alice, op, q.Interface())
 			if n := len(bytes.TrimSpace(w.Lines()[before:])); n == 0 || n > most {
 				t.Errorf("%s, %s: a record of %d bytes (%.80v)", op.Name, right.Type().Field(i).Name, n, err)
 			}
@@ -48,7 +48,7 @@ func TestUnfitSessionNamesAreNotRecorded(t *testing.T) {
 	for name, shown := range map[string]bool{"good-name": true, "no name": false, strings.Repeat("x", 1<<20): false} {
 		before := len(w.Lines())
 		_, err := w.Do(servicetest.Credentials{}, kms.OpAssumeRoleWithWebIdentity,
-			&kms.AssumeRoleWithWebIdentityRequest{RoleARN: iamARN(aliceID, "role/r"), RoleSessionName: name, WebIdentityToken: "a.b.c"})
+			&kms.AssumeRoleWithWebIdentityRequest{RoleARN: servicetest.IAMARN(servicetest.AliceID, "role/r"), RoleSessionName: name, WebIdentityToken: "a.b.c"})
 		if record := w.Lines()[before:]; err == nil || bytes.Contains(record, []byte(`"roleSessionName":`)) != shown {
 			t.Errorf("%.20s: %v, recorded %.2000s", name, err, record)
 		}

@@ -12,14 +12,14 @@ import (
 // A node that is sealed while a read waits for the leader catches up in its records only. The read's view stays old.
 func TestReadThatIsConfirmedWhileTheNodeIsSealed(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	n := w.behind(t)
-	w.must(t, w.alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
+	key := w.CreateKey(w.Alice)
+	n := w.LaggingNode(t)
+	w.Must(t, w.Alice, kms.OpDisableKey, &kms.KeyRequest{KeyID: key})
 	n.Break(servicetest.Faults{Confirm: func() error {
 		go n.Catalog.Seal()
 		_ = n.Catalog.WaitOpened(context.Background(), math.MaxUint64) // until sealing has begun
 		return nil
 	}})
-	_, err := n.Do(w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
-	want(t, "a read", err, kms.CodeSealed)
+	_, err := n.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key})
+	servicetest.Want(t, "a read", err, kms.CodeSealed)
 }

@@ -27,74 +27,6 @@ var inStates = map[*kms.Operation]string{
 	kms.OpDeriveSharedSecret: "+dppi", kms.OpEncapsulate: "+dpp-", kms.OpDecapsulate: "+dpp-",
 }
 
-var reachable = []kms.KeyState{kms.StateEnabled, kms.StateDisabled, kms.StatePendingDeletion, kms.StatePendingReplicaDeletion, kms.StatePendingImport}
-
-// bring makes a key of the right kind for an operation, with what its request needs, and brings it into a state.
-func (w *world) bring(t *testing.T, op *kms.Operation, state kms.KeyState) *topic {
-	t.Helper()
-	q := *symmetricKey
-	if r := rights[op].key; r != nil {
-		q = *r
-	}
-	q.MultiRegion = q.MultiRegion || state == kms.StatePendingReplicaDeletion
-	switch {
-	case op == kms.OpDeleteImportedKeyMaterial:
-		q.Origin = kms.OriginAWSKMS // and imported below, without the ceremony
-	case state == kms.StatePendingImport:
-		q.Origin = kms.OriginExternal
-	}
-	s := &topic{alias: "alias/a", public: []byte("p"), signature: []byte("s"), mac: []byte("m")}
-	s.id = w.make(t, w.alice, &q).KeyID
-	s.name = s.id
-	w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: s.alias, TargetKeyID: s.id})
-	if op == kms.OpDeleteImportedKeyMaterial {
-		w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(aliceScope, s.id) }, func(body any) {
-			k := body.(*kms.Key)
-			k.Origin = kms.OriginExternal
-			if state == kms.StatePendingImport {
-				k.State, k.Materials = state, nil
-			}
-		})
-	}
-	prepare := rights[op].prepare
-	switch {
-	case op == kms.OpCancelKeyDeletion: // its preparation is a state
-	case state == kms.StatePendingImport && (op == kms.OpDecrypt || op == kms.OpReEncrypt):
-		other := w.CreateKey(w.alice)
-		s.ciphertext = underNameOf(t, w.encrypt(t, w.alice, other, message, nil), s.id)
-	case state == kms.StatePendingImport && op.Crypto: // refused whatever the request carries
-	case state == kms.StatePendingImport && op == kms.OpUpdatePrimaryRegion:
-	case state == kms.StatePendingImport && op == kms.OpRevokeGrant, state == kms.StatePendingImport && op == kms.OpRetireGrant:
-		w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(aliceScope, s.id) }, func(body any) { body.(*kms.Key).State = kms.StateEnabled })
-		prepare(t, w, w.alice, s)
-		w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(aliceScope, s.id) }, func(body any) { body.(*kms.Key).State = state })
-	case prepare != nil:
-		prepare(t, w, w.alice, s)
-	}
-	switch state {
-	case kms.StateDisabled:
-		w.must(t, w.alice, kms.OpDisableKey, byKey(s))
-	case kms.StatePendingReplicaDeletion:
-		if op != kms.OpUpdatePrimaryRegion { // which has a replica already
-			replicated(t, w, w.alice, s)
-		}
-		w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: s.id})
-	case kms.StatePendingDeletion:
-		if op == kms.OpUpdatePrimaryRegion { // with a replica it would be another state
-			w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(aliceScope, s.id) }, func(body any) {
-				k := body.(*kms.Key)
-				k.State, k.Deletion = state, servicetest.Epoch+int64(1e12)
-			})
-			break
-		}
-		w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: s.id})
-	}
-	if got := w.must(t, w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: s.name}).(*kms.KeyAnswer).Key; got.KeyState != state || got.Enabled != (state == kms.StateEnabled) {
-		t.Fatalf("the key is %s, enabled: %v, instead of %s", got.KeyState, got.Enabled, state)
-	}
-	return s
-}
-
 // Every operation that acts on a key succeeds or is refused in the words of AWS KMS, as the key's state says.
 func TestEveryOperationInEveryState(t *testing.T) {
 	for _, op := range kms.Operations {
@@ -109,26 +41,26 @@ func TestEveryOperationInEveryState(t *testing.T) {
 			t.Errorf("%s has no row", op.Name)
 			continue
 		}
-		for i, state := range reachable {
+		for i, state := range servicetest.ReachableStates {
 			if row[i] == '-' {
 				continue
 			}
 			t.Run(op.Name+"/"+string(state), func(t *testing.T) {
-				w := newWorld(t, twoRegions)
-				s := w.bring(t, op, state)
-				request := rights[op].request(s)
+				w := newWorld(t, servicetest.TwoRegions)
+				s := w.NewKeyInState(t, op, state)
+				request := servicetest.ValidRequests[op].Request(s)
 				switch q := request.(type) {
 				case *kms.DecryptRequest:
-					q.KeyID = s.name
+					q.KeyID = s.Name
 				case *kms.ReEncryptRequest: // from it; to it is below
-					q.SourceKeyID, q.KeyID = s.name, w.CreateKey(w.alice)
+					q.SourceKeyID, q.KeyID = s.Name, w.CreateKey(w.Alice)
 				case *kms.PutKeyPolicyRequest:
-					q.Policy = defaultPolicy(aliceID)
+					q.Policy = servicetest.DefaultPolicy(servicetest.AliceID)
 				}
 				w.judged(t, op, request, s, row[i], state)
 				if op == kms.OpReEncrypt {
-					other := w.CreateKey(w.alice)
-					q := &kms.ReEncryptRequest{KeyID: s.name, CiphertextBlob: w.encrypt(t, w.alice, other, message, nil)}
+					other := w.CreateKey(w.Alice)
+					q := &kms.ReEncryptRequest{KeyID: s.Name, CiphertextBlob: w.Encrypt(t, w.Alice, other, servicetest.Message, nil)}
 					w.judged(t, op, q, s, row[i], state)
 				}
 			})
@@ -137,9 +69,9 @@ func TestEveryOperationInEveryState(t *testing.T) {
 }
 
 // judged calls an operation and compares what comes of it with a cell of inStates.
-func (w *world) judged(t *testing.T, op *kms.Operation, request any, s *topic, cell byte, state kms.KeyState) {
+func (w *world) judged(t *testing.T, op *kms.Operation, request any, s *servicetest.Subject, cell byte, state kms.KeyState) {
 	t.Helper()
-	arn := "arn:aws:kms:" + firstRegion + ":" + aliceID + ":key/" + s.id
+	arn := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + s.ID
 	pending := " is pending deletion."
 	if state == kms.StatePendingReplicaDeletion {
 		pending = " is pending replica deletion."
@@ -152,9 +84,9 @@ func (w *world) judged(t *testing.T, op *kms.Operation, request any, s *topic, c
 		'x': "unsupported_operation: " + arn + " origin is EXTERNAL which is not valid for this operation.",
 	}[cell]
 	before := w.State().Index()
-	_, err := w.Do(w.alice, op, request)
+	_, err := w.Do(w.Alice, op, request)
 	if refusal == "" {
-		want(t, "a key that is "+string(state), err, "")
+		servicetest.Want(t, "a key that is "+string(state), err, "")
 		return
 	}
 	if err == nil || err.Error() != refusal {
@@ -168,40 +100,40 @@ func (w *world) judged(t *testing.T, op *kms.Operation, request any, s *topic, c
 // The operations that bring material, with one wrapping key: it is taken by keys that wait for it, are enabled or
 // disabled, and by none on its way out.
 func TestImportInEveryState(t *testing.T) {
-	w := newWorld(t, twoRegions)
-	s := w.topic(t, w.alice, kms.OpImportKeyMaterial, "alias/a") // one that is pending import, with a token
+	w := newWorld(t, servicetest.TwoRegions)
+	s := w.NewSubject(t, w.Alice, kms.OpImportKeyMaterial, "alias/a") // one that is pending import, with a token
 	state := func(want kms.KeyState) {
 		t.Helper()
-		if got := w.must(t, w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: s.name}).(*kms.KeyAnswer).Key.KeyState; got != want {
+		if got := w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: s.Name}).(*kms.KeyAnswer).Key.KeyState; got != want {
 			t.Fatalf("the key is %s, want %s", got, want)
 		}
 	}
 	take := func() {
 		t.Helper()
-		w.must(t, w.alice, kms.OpImportKeyMaterial, rights[kms.OpImportKeyMaterial].request(s))
+		w.Must(t, w.Alice, kms.OpImportKeyMaterial, servicetest.ValidRequests[kms.OpImportKeyMaterial].Request(s))
 	}
 	state(kms.StatePendingImport)
 	take()
 	state(kms.StateEnabled)
 	take()
 	state(kms.StateEnabled)
-	w.must(t, w.alice, kms.OpDisableKey, byKey(s))
+	w.Must(t, w.Alice, kms.OpDisableKey, servicetest.KeyRequest(s))
 	take()
-	w.must(t, w.alice, kms.OpGetParametersForImport, parametersRequest(s))
+	w.Must(t, w.Alice, kms.OpGetParametersForImport, servicetest.ParametersRequest(s))
 	state(kms.StateDisabled)
-	ofAWS := &topic{id: w.CreateKey(w.alice)}
-	ofAWS.name = ofAWS.id
+	ofAWS := &servicetest.Subject{ID: w.CreateKey(w.Alice)}
+	ofAWS.Name = ofAWS.ID
 	for _, leave := range []struct {
 		state kms.KeyState
 		text  string
 	}{{kms.StatePendingDeletion, " is pending deletion."}, {kms.StatePendingReplicaDeletion, " is pending replica deletion."}} {
-		w.touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(aliceScope, s.id) }, func(body any) {
+		w.Touch(t, func(ids catalog.IDs) fsm.Ref { return ids.Key(servicetest.AliceScope, s.ID) }, func(body any) {
 			k := body.(*kms.Key)
 			k.State, k.Deletion = leave.state, servicetest.Epoch+int64(1e12)
 		})
 		for _, op := range []*kms.Operation{kms.OpGetParametersForImport, kms.OpImportKeyMaterial} {
-			_, err := w.Do(w.alice, op, rights[op].request(s))
-			want(t, op.Name, err, kms.CodeInvalidState)
+			_, err := w.Do(w.Alice, op, servicetest.ValidRequests[op].Request(s))
+			servicetest.Want(t, op.Name, err, kms.CodeInvalidState)
 			if !strings.HasSuffix(err.Error(), leave.text) {
 				t.Errorf("%s: %v", op.Name, err)
 			}
@@ -209,9 +141,9 @@ func TestImportInEveryState(t *testing.T) {
 	}
 	for _, op := range []*kms.Operation{kms.OpGetParametersForImport, kms.OpImportKeyMaterial, kms.OpDeleteImportedKeyMaterial} {
 		s := *s
-		s.id, s.name = ofAWS.id, ofAWS.id
-		_, err := w.Do(w.alice, op, rights[op].request(&s))
-		want(t, op.Name, err, kms.CodeUnsupported)
+		s.ID, s.Name = ofAWS.ID, ofAWS.ID
+		_, err := w.Do(w.Alice, op, servicetest.ValidRequests[op].Request(&s))
+		servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
 		if !strings.HasSuffix(err.Error(), " origin is AWS_KMS which is not valid for this operation.") {
 			t.Errorf("%s: %v", op.Name, err)
 		}
@@ -221,31 +153,31 @@ func TestImportInEveryState(t *testing.T) {
 // An alias leaves a key that is on its way out, and moves between keys of one kind only.
 func TestAliasesMoveBetweenKeysOfOneKind(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	symmetric, signing, mac, agreement := w.make(t, w.alice, symmetricKey).KeyID, w.make(t, w.alice, signingKey).KeyID, w.make(t, w.alice, macKey).KeyID, w.make(t, w.alice, agreementKey).KeyID
-	rsa := w.make(t, w.alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
-	p384 := w.make(t, w.alice, &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP384, KeyUsage: kms.SignVerify}).KeyID
+	symmetric, signing, mac, agreement := w.NewKey(t, w.Alice, servicetest.SymmetricKey).KeyID, w.NewKey(t, w.Alice, servicetest.SigningKey).KeyID, w.NewKey(t, w.Alice, servicetest.MACKey).KeyID, w.NewKey(t, w.Alice, servicetest.AgreementKey).KeyID
+	rsa := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.RSA2048, KeyUsage: kms.EncryptDecrypt}).KeyID
+	p384 := w.NewKey(t, w.Alice, &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP384, KeyUsage: kms.SignVerify}).KeyID
 	for i, first := range []string{symmetric, signing, mac, agreement, rsa} {
 		alias := "alias/" + string(rune('a'+i))
-		w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: first})
+		w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: first})
 		for _, second := range []string{symmetric, signing, mac, agreement, rsa} {
-			_, err := w.Do(w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: alias, TargetKeyID: second})
+			_, err := w.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: alias, TargetKeyID: second})
 			code := kms.CodeValidation
 			if first == second {
 				code = ""
 			}
-			want(t, "move", err, code)
+			servicetest.Want(t, "move", err, code)
 		}
 	}
-	w.must(t, w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: p384})
-	w.must(t, w.alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: p384})
-	_, err := w.Do(w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: p384})
-	want(t, "to a key that is pending deletion", err, kms.CodeInvalidState)
-	w.must(t, w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: signing})
+	w.Must(t, w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: p384})
+	w.Must(t, w.Alice, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: p384})
+	_, err := w.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: p384})
+	servicetest.Want(t, "to a key that is pending deletion", err, kms.CodeInvalidState)
+	w.Must(t, w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/b", TargetKeyID: signing})
 
 	// A managed key has the one alias that it was made for.
-	managed := w.must(t, w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/aws/test"}).(*kms.KeyAnswer).Key.KeyID
-	_, err = w.Do(w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/z", TargetKeyID: managed})
-	want(t, "an alias of a managed key", err, kms.CodeAccessDenied)
-	_, err = w.Do(w.alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: managed})
-	want(t, "an alias that moves to a managed key", err, kms.CodeAccessDenied)
+	managed := w.Must(t, w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/aws/test"}).(*kms.KeyAnswer).Key.KeyID
+	_, err = w.Do(w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/z", TargetKeyID: managed})
+	servicetest.Want(t, "an alias of a managed key", err, kms.CodeAccessDenied)
+	_, err = w.Do(w.Alice, kms.OpUpdateAlias, &kms.UpdateAliasRequest{AliasName: "alias/a", TargetKeyID: managed})
+	servicetest.Want(t, "an alias that moves to a managed key", err, kms.CodeAccessDenied)
 }

@@ -14,19 +14,19 @@ import (
 // Sealing waits for nobody: a node that is sealed has nothing left to ask with.
 func TestEveryChangeWaitsForWhoAsks(t *testing.T) {
 	for _, op := range kms.Operations {
-		if !op.Mutates || verdictOn(op) != "" {
+		if !op.Mutates || servicetest.ExpectedCode(op) != "" {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
 			for _, mode := range []gate.WaitMode{gate.WaitAll, gate.WaitDefault, gate.WaitNone} {
-				w := newWorld(t, twoRegions)
-				s := w.topic(t, w.Root, op, "alias/a")
+				w := newWorld(t, servicetest.TwoRegions)
+				s := w.NewSubject(t, w.Root, op, "alias/a")
 				waits := 0
 				w.Break(servicetest.Faults{AwaitAll: func(context.Context, uint64) ([]string, error) {
 					waits++
 					return []string{"node-2"}, nil // it hangs
 				}})
-				call := servicetest.Call(w.Root, op, rights[op].request(s))
+				call := servicetest.Call(w.Root, op, servicetest.ValidRequests[op].Request(s))
 				call.Wait = mode
 				result, err := w.Service.Do(t.Context(), call)
 				if err != nil {
@@ -50,8 +50,8 @@ func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
-			w := newWorld(t, twoRegions)
-			s := w.topic(t, w.Root, op, "alias/a")
+			w := newWorld(t, servicetest.TwoRegions)
+			s := w.NewSubject(t, w.Root, op, "alias/a")
 			read := func(leases int) error {
 				asked := 0
 				w.Break(servicetest.Faults{
@@ -63,18 +63,18 @@ func TestUnconfirmedReadsNeedTheLease(t *testing.T) {
 						return nil
 					},
 				})
-				call := servicetest.Call(w.Root, op, rights[op].request(s))
+				call := servicetest.Call(w.Root, op, servicetest.ValidRequests[op].Request(s))
 				call.Stale = true
 				_, err := w.Service.Do(t.Context(), call)
 				return err
 			}
 			if op.Resource == kms.ResourceRole || op == kms.OpGetSessionToken { // a session outlives the state that it was issued on
-				want(t, "a session", read(2), kms.CodeCannotConfirm)
+				servicetest.Want(t, "a session", read(2), kms.CodeCannotConfirm)
 				return
 			}
-			want(t, "with the lease", read(2), "")
-			want(t, "without it", read(0), kms.CodeNoLease)
-			want(t, "when it ends meanwhile", read(1), kms.CodeNoLease)
+			servicetest.Want(t, "with the lease", read(2), "")
+			servicetest.Want(t, "without it", read(0), kms.CodeNoLease)
+			servicetest.Want(t, "when it ends meanwhile", read(1), kms.CodeNoLease)
 		})
 	}
 }

@@ -1,9 +1,6 @@
 package service_test
 
 import (
-	"bytes"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -14,40 +11,6 @@ import (
 	"github.com/lockstep-kms/lockstep/kms"
 	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
-
-// want fails unless err has the code; "" means success.
-func want(t *testing.T, what string, err error, code kms.Code) {
-	t.Helper()
-	if got := kms.CodeOf(err); got != code {
-		t.Fatalf("%s: %q (%v), want %q", what, got, err, code)
-	}
-}
-
-// world is a cluster of one node with two tenants.
-type world struct {
-	*servicetest.Cluster
-	*servicetest.Node
-	alice, bob servicetest.Credentials
-}
-
-const (
-	aliceID = "111111111111"
-	bobID   = "222222222222"
-)
-
-func newWorld(t *testing.T, o servicetest.Options) *world {
-	t.Helper()
-	c := servicetest.New(t)
-	n := c.Node(o)
-	return &world{c, n, n.CreateAccount(aliceID), n.CreateAccount(bobID)}
-}
-
-func (w *world) encrypt(t *testing.T, who servicetest.Credentials, key, plaintext string, context map[string]string) []byte {
-	t.Helper()
-	answer, err := w.Do(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(plaintext), EncryptionContext: context})
-	want(t, "encrypt", err, "")
-	return answer.(*kms.EncryptAnswer).CiphertextBlob
-}
 
 // secretsOf returns every byte string and secret text of a request or answer.
 func secretsOf(v reflect.Value) (all []string) {
@@ -81,41 +44,17 @@ func secretsOf(v reflect.Value) (all []string) {
 	return all
 }
 
-// shows reports whether a text shows a secret in an encoding that somebody could have used.
-func shows(text []byte, secret string) bool {
-	if len(secret) < 8 {
-		return false // would be found by chance
-	}
-	forms := []string{secret, hex.EncodeToString([]byte(secret)), strings.ToUpper(hex.EncodeToString([]byte(secret)))}
-	for _, e := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		for shift := range 3 { // wherever it stands in what was encoded
-			whole := e.EncodeToString(append(make([]byte, shift), secret...))
-			whole = whole[:len(whole)-len(whole)%4]
-			if shift > 0 {
-				whole = whole[4:]
-			}
-			forms = append(forms, whole)
-		}
-	}
-	for _, form := range forms {
-		if len(form) >= 8 && bytes.Contains(text, []byte(form)) {
-			return true
-		}
-	}
-	return false
-}
-
 // Every operation of the table is served, or refused although it is right; its answer has the table's type, and it is
 // audited once, under its own name, without any secret.
 func TestEveryOperation(t *testing.T) {
 	for _, op := range kms.Operations {
 		t.Run(op.Name, func(t *testing.T) {
-			w := newWorld(t, twoRegions)
-			s := w.topic(t, w.Root, op, "alias/a")
-			request := rights[op].request(s)
+			w := newWorld(t, servicetest.TwoRegions)
+			s := w.NewSubject(t, w.Root, op, "alias/a")
+			request := servicetest.ValidRequests[op].Request(s)
 			before, counts := w.Recorded(), w.Counts()
 			answer, err := w.Do(w.Root, op, request)
-			want(t, op.Name, err, verdictOn(op))
+			servicetest.Want(t, op.Name, err, servicetest.ExpectedCode(op))
 			if got := fmt.Sprintf("%T", answer); err == nil && got != "*"+op.AnswerType().String() {
 				t.Errorf("the answer is a %s", got)
 			}
@@ -128,7 +67,7 @@ func TestEveryOperation(t *testing.T) {
 					continue // of a refusal
 				}
 				for _, secret := range append(secretsOf(reflect.ValueOf(v)), w.Root.Secret) {
-					if shows(w.Lines(), secret) {
+					if servicetest.Shows(w.Lines(), secret) {
 						t.Errorf("the audit records show %q of %T", secret, v)
 					}
 				}
@@ -156,19 +95,19 @@ func TestEveryFormOfAName(t *testing.T) {
 			continue
 		}
 		t.Run(op.Name, func(t *testing.T) {
-			w := newWorld(t, twoRegions)
+			w := newWorld(t, servicetest.TwoRegions)
 			for i, form := range []string{"id", "arn", "alias", "alias arn"} {
-				s := w.topic(t, w.alice, op, fmt.Sprintf("alias/%d", i))
-				arn := "arn:aws:kms:" + firstRegion + ":" + aliceID + ":"
-				s.name = map[string]string{"id": s.id, "arn": arn + "key/" + s.id, "alias": s.alias, "alias arn": arn + s.alias}[form]
-				request := rights[op].request(s)
+				s := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/%d", i))
+				arn := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":"
+				s.Name = map[string]string{"id": s.ID, "arn": arn + "key/" + s.ID, "alias": s.Alias, "alias arn": arn + s.Alias}[form]
+				request := servicetest.ValidRequests[op].Request(s)
 				switch q := request.(type) {
 				case *kms.DecryptRequest:
-					q.KeyID = s.name
+					q.KeyID = s.Name
 				case *kms.ReEncryptRequest:
-					q.SourceKeyID = s.name
+					q.SourceKeyID = s.Name
 				case *kms.PutKeyPolicyRequest:
-					q.Policy = defaultPolicy(aliceID)
+					q.Policy = servicetest.DefaultPolicy(servicetest.AliceID)
 				case *kms.CreateAliasRequest:
 					q.AliasName = fmt.Sprintf("alias/new-%d", i)
 				}
@@ -183,10 +122,10 @@ func TestEveryFormOfAName(t *testing.T) {
 						code = kms.CodeInvalidKeyID
 					}
 				}
-				_, err := w.Do(w.alice, op, request)
-				want(t, form, err, code)
+				_, err := w.Do(w.Alice, op, request)
+				servicetest.Want(t, form, err, code)
 				records := w.Records()
-				if last := fmt.Sprint(records[len(records)-1]["resources"]); code == "" && op.Resource == kms.ResourceKey && !strings.Contains(last, "key/"+s.id) {
+				if last := fmt.Sprint(records[len(records)-1]["resources"]); code == "" && op.Resource == kms.ResourceKey && !strings.Contains(last, "key/"+s.ID) {
 					t.Errorf("by %s the audit record has the resources %s", form, last)
 				}
 			}
@@ -196,7 +135,7 @@ func TestEveryFormOfAName(t *testing.T) {
 
 // A request of another type, or one that names no key, is refused by every operation, once audited.
 func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
-	w := newWorld(t, twoRegions)
+	w := newWorld(t, servicetest.TwoRegions)
 	type stranger struct{ KeyID string }
 	for _, op := range kms.Operations {
 		if op == kms.OpSeal {
@@ -205,7 +144,7 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 		before := w.Recorded()
 		for _, request := range []any{nil, &stranger{"x"}, reflect.Zero(reflect.PointerTo(op.RequestType())).Interface()} {
 			_, err := w.Do(w.Root, op, request)
-			want(t, op.Name, err, kms.CodeInvalidRequest)
+			servicetest.Want(t, op.Name, err, kms.CodeInvalidRequest)
 		}
 		if n := w.Recorded() - before; n != 3 {
 			t.Errorf("%s: %d audit records", op.Name, n)
@@ -213,9 +152,9 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 		if op.Resource != kms.ResourceKey {
 			continue
 		}
-		for _, name := range []string{"nonsense", "", "arn:aws:kms:" + firstRegion + ":" + aliceID + ":key/x", "arn:aws:kms:" + firstRegion + ":1:key/x",
+		for _, name := range []string{"nonsense", "", "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/x", "arn:aws:kms:" + servicetest.FirstRegion + ":1:key/x",
 			strings.Repeat("x", 2049), "alias/", "ALIAS/a", "\x00", "mrk-00000000000000000000000000000000 "} {
-			request := requests(name, "alias/a", []byte("x"))[op]
+			request := servicetest.Requests(name, "alias/a", []byte("x"))[op]
 			if q, ok := request.(*kms.DecryptRequest); ok {
 				q.KeyID = name
 			}
@@ -235,20 +174,20 @@ func TestEveryOperationRefusesWhatIsMalformed(t *testing.T) {
 // confirmed and audited.
 func TestEveryOperationNeedsIdentity(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	key := w.CreateKey(w.alice)
-	ciphertext := w.encrypt(t, w.alice, key, "p", nil)
+	key := w.CreateKey(w.Alice)
+	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
 	messages := map[string]bool{}
 	for _, who := range []servicetest.Credentials{
-		{}, {AccessKeyID: w.alice.AccessKeyID, Secret: "wrong"}, {AccessKeyID: "AKIAAAAAAAAAAAAAAAAA", Secret: w.alice.Secret},
+		{}, {AccessKeyID: w.Alice.AccessKeyID, Secret: "wrong"}, {AccessKeyID: "AKIAAAAAAAAAAAAAAAAA", Secret: w.Alice.Secret},
 	} {
-		for op, request := range requests(key, "alias/a", ciphertext) {
+		for op, request := range servicetest.Requests(key, "alias/a", ciphertext) {
 			records, confirmed := w.Recorded(), w.Counts().Confirmations
 			_, err := w.Do(who, op, request)
 			if op.Open { // the token in the request is no identity either
-				want(t, op.Name, err, kms.CodeInvalidIdentityToken)
+				servicetest.Want(t, op.Name, err, kms.CodeInvalidIdentityToken)
 				continue
 			}
-			want(t, op.Name, err, kms.CodeUnauthenticated)
+			servicetest.Want(t, op.Name, err, kms.CodeUnauthenticated)
 			messages[err.Error()] = true
 			if w.Recorded() != records+1 {
 				t.Errorf("%s: the refusal is not audited", op.Name)
@@ -265,54 +204,54 @@ func TestEveryOperationNeedsIdentity(t *testing.T) {
 
 // Two tenants cannot see each other: walk every operation with each form of the other's names.
 func TestTenantsCannotSeeEachOther(t *testing.T) {
-	w := newWorld(t, twoRegions)
-	key := w.CreateKey(w.alice)
-	w.must(t, w.alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/secret-name", TargetKeyID: key})
-	ciphertext := w.encrypt(t, w.alice, key, "p", nil)
-	own := w.CreateKey(w.bob)
+	w := newWorld(t, servicetest.TwoRegions)
+	key := w.CreateKey(w.Alice)
+	w.Must(t, w.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/secret-name", TargetKeyID: key})
+	ciphertext := w.Encrypt(t, w.Alice, key, "p", nil)
+	own := w.CreateKey(w.Bob)
 	const nowhere = "00000000-0000-4000-8000-000000000001"
-	account := "arn:aws:kms:" + firstRegion + ":" + aliceID + ":"
+	account := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":"
 
 	for i, op := range kms.Operations {
 		if op == kms.OpSeal {
 			continue // denied below with the other cluster operations; here it would end the walk
 		}
-		theirs := w.topic(t, w.alice, op, fmt.Sprintf("alias/theirs-%d", i))
-		for form, name := range map[string]string{"id": theirs.id, "arn": account + "key/" + theirs.id, "alias arn": account + theirs.alias} {
+		theirs := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/theirs-%d", i))
+		for form, name := range map[string]string{"id": theirs.ID, "arn": account + "key/" + theirs.ID, "alias arn": account + theirs.Alias} {
 			ask := func(name string) (any, error) {
 				s := *theirs
-				s.name = name
-				request := rights[op].request(&s)
+				s.Name = name
+				request := servicetest.ValidRequests[op].Request(&s)
 				switch q := request.(type) {
 				case *kms.PutKeyPolicyRequest:
-					q.Policy = defaultPolicy(bobID)
+					q.Policy = servicetest.DefaultPolicy(servicetest.BobID)
 				case *kms.ListRetirableGrantsRequest:
-					q.RetiringPrincipal = "arn:aws:iam::" + aliceID + ":root"
+					q.RetiringPrincipal = "arn:aws:iam::" + servicetest.AliceID + ":root"
 				}
-				return w.Do(w.bob, op, request)
+				return w.Do(w.Bob, op, request)
 			}
 			answer, err := ask(name)
-			if slices.Contains(unserved, op) { // the same for everybody
-				want(t, op.Name, err, kms.CodeUnsupported)
+			if slices.Contains(servicetest.Unserved, op) { // the same for everybody
+				servicetest.Want(t, op.Name, err, kms.CodeUnsupported)
 				continue
 			}
 			switch op {
 			case kms.OpCreateKey, kms.OpUpdateSecret, kms.OpListKeys, kms.OpGenerateRandom, kms.OpGetCallerIdentity, kms.OpGetSessionToken, kms.OpListRetirableGrants, kms.OpGetResources, kms.OpSearchKeys, kms.OpDescribeCustomKeyStores:
-				want(t, op.Name, err, "")
-				if text := fmt.Sprintf("%+v", answer); strings.Contains(text, theirs.id) || strings.Contains(text, aliceID) {
+				servicetest.Want(t, op.Name, err, "")
+				if text := fmt.Sprintf("%+v", answer); strings.Contains(text, theirs.ID) || strings.Contains(text, servicetest.AliceID) {
 					t.Errorf("%s shows the other tenant: %s", op.Name, text)
 				}
 				continue
 			}
 			if op == kms.OpLookupEvents && form != "alias arn" { // asking costs nothing, and tells nothing
-				want(t, op.Name, err, "")
+				servicetest.Want(t, op.Name, err, "")
 				if events := answer.(*kms.LookupEventsAnswer).Events; len(events) != 0 {
 					t.Errorf("%s by %s shows the other tenant: %s", op.Name, form, events)
 				}
 				continue
 			}
 			if op == kms.OpAssumeRoleWithWebIdentity { // who has the token is who it says
-				want(t, op.Name, err, "")
+				servicetest.Want(t, op.Name, err, "")
 				continue
 			}
 			if op.Resource == kms.ResourceIdentity && (op.Created && op != kms.OpCreateAccessKey || strings.HasPrefix(op.Name, "List") && op.RequestType().Name() != "IdentityRequest" && op.RequestType().Name() != "PolicyRequest") {
@@ -320,7 +259,7 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 				if code := kms.CodeOf(err); code != "" && code != kms.CodeAlreadyExists {
 					t.Errorf("%s by %s: %v", op.Name, form, err)
 				}
-				if text := fmt.Sprintf("%+v", answer); err == nil && strings.Contains(text, "iam::"+aliceID+":user/") {
+				if text := fmt.Sprintf("%+v", answer); err == nil && strings.Contains(text, "iam::"+servicetest.AliceID+":user/") {
 					t.Errorf("%s shows the other tenant: %s", op.Name, text)
 				}
 				continue
@@ -337,8 +276,8 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 			if form == "alias arn" || op.Resource != kms.ResourceKey || op == kms.OpDecrypt || op == kms.OpReEncrypt {
 				continue
 			}
-			_, missing := ask(strings.ReplaceAll(name, theirs.id, nowhere))
-			if missing == nil || strings.ReplaceAll(missing.Error(), nowhere, theirs.id) != err.Error() {
+			_, missing := ask(strings.ReplaceAll(name, theirs.ID, nowhere))
+			if missing == nil || strings.ReplaceAll(missing.Error(), nowhere, theirs.ID) != err.Error() {
 				t.Errorf("%s by %s tells existence: %v, %v", op.Name, form, err, missing)
 			}
 		}
@@ -346,18 +285,18 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 	var err error
 
 	// The other's ciphertext, under no name and under one's own.
-	_, err = w.Do(w.bob, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
-	want(t, "decrypt", err, kms.CodeAccessDenied)
-	_, err = w.Do(w.bob, kms.OpDecrypt, &kms.DecryptRequest{KeyID: own, CiphertextBlob: ciphertext})
-	want(t, "decrypt with own key", err, kms.CodeIncorrectKey)
-	_, err = w.Do(w.bob, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: own, CiphertextBlob: ciphertext})
-	want(t, "re-encrypt", err, kms.CodeAccessDenied)
+	_, err = w.Do(w.Bob, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
+	servicetest.Want(t, "decrypt", err, kms.CodeAccessDenied)
+	_, err = w.Do(w.Bob, kms.OpDecrypt, &kms.DecryptRequest{KeyID: own, CiphertextBlob: ciphertext})
+	servicetest.Want(t, "decrypt with own key", err, kms.CodeIncorrectKey)
+	_, err = w.Do(w.Bob, kms.OpReEncrypt, &kms.ReEncryptRequest{KeyID: own, CiphertextBlob: ciphertext})
+	servicetest.Want(t, "re-encrypt", err, kms.CodeAccessDenied)
 
 	// The same alias name is another alias.
-	_, err = w.Do(w.bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/secret-name", TargetKeyID: own})
-	want(t, "alias of the same name", err, "")
-	answer, err := w.Do(w.alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/secret-name"})
-	want(t, "describe", err, "")
+	_, err = w.Do(w.Bob, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/secret-name", TargetKeyID: own})
+	servicetest.Want(t, "alias of the same name", err, "")
+	answer, err := w.Do(w.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/secret-name"})
+	servicetest.Want(t, "describe", err, "")
 	if answer.(*kms.KeyAnswer).Key.KeyID != key {
 		t.Error("the other tenant moved the alias")
 	}
@@ -366,12 +305,12 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 // Actions on the cluster are for the operator account alone.
 func TestClusterOperationsAreTheOperators(t *testing.T) {
 	w := newWorld(t, servicetest.Options{})
-	for op, request := range requests("k", "alias/a", nil) {
+	for op, request := range servicetest.Requests("k", "alias/a", nil) {
 		if op.Resource != kms.ResourceCluster {
 			continue
 		}
-		_, err := w.Do(w.alice, op, request)
-		want(t, op.Name, err, kms.CodeAccessDenied)
+		_, err := w.Do(w.Alice, op, request)
+		servicetest.Want(t, op.Name, err, kms.CodeAccessDenied)
 	}
 	if w.Catalog.Sealed() {
 		t.Error("a tenant sealed the node")

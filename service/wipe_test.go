@@ -94,20 +94,20 @@ func TestEverySecretOfAnAnswerIsWiped(t *testing.T) {
 // An answer that its audit record or the lease keeps back is overwritten.
 func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 	lost := kms.Errorf(kms.CodeNoLease, "The node has not heard from the leader.")
-	w := newWorld(t, twoRegions)
+	w := newWorld(t, servicetest.TwoRegions)
 	var kept any
 	w.Service.KeepAnswers(func(answer any) { kept = answer })
 	for i, op := range kms.Operations {
 		if !op.Crypto || !holdsSensitive(op) {
 			continue
 		}
-		s := w.topic(t, w.alice, op, fmt.Sprintf("alias/%d", i))
-		request := rights[op].request(s)
+		s := w.NewSubject(t, w.Alice, op, fmt.Sprintf("alias/%d", i))
+		request := servicetest.ValidRequests[op].Request(s)
 		ask := func(f servicetest.Faults, code kms.Code) (length int, wiped bool) {
 			kept, wiped = nil, true
 			w.Break(f)
-			left, err := w.Do(w.alice, op, request)
-			want(t, op.Name, err, code)
+			left, err := w.Do(w.Alice, op, request)
+			servicetest.Want(t, op.Name, err, code)
 			w.Break(servicetest.Faults{})
 			if kept == nil || err == nil && left != kept {
 				t.Fatalf("%s: the answer was not kept", op.Name)
@@ -134,6 +134,6 @@ func TestAnAnswerKeptBackIsWiped(t *testing.T) {
 		if length, wiped := ask(servicetest.Faults{Audit: func([]byte) error { return servicetest.ErrFault }}, kms.CodeAuditBlocked); (length == 0) != without || !wiped {
 			t.Errorf("%s: without a record, %d bytes of secrets are overwritten: %t", op.Name, length, wiped)
 		}
-		w.must(t, w.alice, kms.OpGetCallerIdentity, &kms.Empty{}) // records are written again
+		w.Must(t, w.Alice, kms.OpGetCallerIdentity, &kms.Empty{}) // records are written again
 	}
 }

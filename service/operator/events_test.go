@@ -1,199 +1,239 @@
-package operator
+package operator_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/lockstep-kms/lockstep/audit/index"
 	"github.com/lockstep-kms/lockstep/kms"
-	"github.com/lockstep-kms/lockstep/service/gate"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
 )
 
-// scripted is a trail in memory, in the order in which it was written. It stops early now and then.
-type scripted struct {
-	records []index.Hit
-	early   func() bool
+// event is what the tests read of a record.
+type event struct {
+	EventID, EventName, RequestID, ErrorCode, RecipientAccountID string
+	UserIdentity                                                 struct{ ARN, AccessKeyID, PrincipalID string }
+	Resources                                                    []struct{ ARN, AccountID string }
 }
 
-func (s *scripted) Search(_ context.Context, q index.Query) (index.Page, error) {
-	var p index.Page
-	for i := len(s.records) - 1; i >= 0; i-- {
-		h := s.records[i]
-		if a := q.After; a != nil {
-			after := a.File != 0 && h.At.Offset < a.Offset || a.File == 0 && (h.At.Time < a.Time || a.With && h.At.Time == a.Time)
-			if !after {
-				continue
-			}
+// lookUp returns one page.
+func lookUp(t *testing.T, n *servicetest.Node, who servicetest.Credentials, q kms.LookupEventsRequest) (events []event, a *kms.LookupEventsAnswer) {
+	t.Helper()
+	answer, err := n.Do(who, kms.OpLookupEvents, &q)
+	servicetest.Want(t, "look up", err, "")
+	a = answer.(*kms.LookupEventsAnswer)
+	for _, line := range a.Events {
+		var e event
+		if err := json.Unmarshal(line, &e); err != nil {
+			t.Fatal(err)
 		}
-		if n := len(p.Hits); n == q.Limit {
-			p.More = &p.Hits[n-1].At
-			return p, nil
-		}
-		if s.early() {
-			at := h.At
-			at.Offset++
-			p.More = &at
-			return p, nil
-		}
-		p.Hits = append(p.Hits, h)
+		events = append(events, e)
 	}
-	return p, nil
+	return events, a
 }
 
-// Paging through what several nodes have neither repeats nor skips, whatever the pages, whenever nodes stop early, and
-// although records are added meanwhile; and it is in order.
-func TestPagesOfEvents(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		stops := rapid.IntRange(0, 20).Draw(t, "stops")
-		var nodes []*gate.Gate
-		var trails []*scripted
-		written := 0
-		write := func(n int, at int64) {
-			s := trails[n]
-			if k := len(s.records); k > 0 {
-				at = max(at, s.records[k-1].At.Time) // time of a place never goes back
+// namesOf are the names of events, in their order.
+func namesOf(events []event) (all []string) {
+	for _, e := range events {
+		all = append(all, e.EventName)
+	}
+	return all
+}
+
+// Every filter finds what has it and nothing else, from every node, newest first; the look-up itself is found by the next.
+func TestLookupEvents(t *testing.T) {
+	p := servicetest.NewPair(t)
+	key := p.CreateKey(p.Alice)
+	p.Must(t, p.Alice, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/a", TargetKeyID: key})
+	ciphertext := p.Encrypt(t, p.Alice, key, servicetest.Message, nil)
+	for encrypted := time.Now().UnixMilli(); time.Now().UnixMilli() == encrypted; { // times have ms
+	}
+	p.On(t, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext})
+	_, err := p.Do(p.Alice, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: "alias/nowhere"})
+	servicetest.Want(t, "describe", err, kms.CodeNotFound)
+
+	arn := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + key
+	last, _ := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{EventName: "Decrypt"})
+	if len(last) != 1 {
+		t.Fatalf("%d records of the decryption", len(last))
+	}
+	for _, c := range []struct {
+		name string
+		q    kms.LookupEventsRequest
+		want []string
+	}{
+		{"id", kms.LookupEventsRequest{KeyID: key}, []string{"Decrypt", "Encrypt", "CreateAlias", "CreateKey"}},
+		{"arn", kms.LookupEventsRequest{KeyID: arn, EventName: "Encrypt"}, []string{"Encrypt"}},
+		{"alias", kms.LookupEventsRequest{KeyID: "alias/a", ReadOnly: "false"}, []string{"CreateAlias", "CreateKey"}},
+		{"alias arn", kms.LookupEventsRequest{KeyID: strings.Replace(arn, "key/"+key, "alias/a", 1), Limit: 1}, []string{"Decrypt"}},
+		{"error", kms.LookupEventsRequest{ErrorCode: "not_found"}, []string{"DescribeKey"}},
+		{"principal's arn", kms.LookupEventsRequest{Principal: "arn:aws:iam::" + servicetest.AliceID + ":root", EventName: "Decrypt"}, []string{"Decrypt"}},
+		{"access key", kms.LookupEventsRequest{Principal: p.Alice.AccessKeyID, EventName: "Decrypt"}, []string{"Decrypt"}},
+		{"another principal", kms.LookupEventsRequest{Principal: p.Bob.AccessKeyID}, nil},
+		{"event id", kms.LookupEventsRequest{EventID: last[0].EventID}, []string{"Decrypt"}},
+		{"request id", kms.LookupEventsRequest{RequestID: last[0].RequestID, EventName: "Decrypt"}, []string{"Decrypt"}},
+		{"source", kms.LookupEventsRequest{SourceIPAddress: "192.0.2.1", EventName: "Encrypt"}, []string{"Encrypt"}},
+		{"another source", kms.LookupEventsRequest{SourceIPAddress: "192.0.2.2"}, nil},
+		{"account", kms.LookupEventsRequest{AccountID: servicetest.AliceID, EventName: "Encrypt"}, []string{"Encrypt"}},
+		{"another account", kms.LookupEventsRequest{AccountID: servicetest.BobID}, nil},
+		{"time", kms.LookupEventsRequest{StartTime: time.Now().Add(-time.Hour).Format(time.RFC3339), EndTime: time.Now().Add(time.Hour).Format(time.RFC3339), EventName: "Encrypt"}, []string{"Encrypt"}},
+		{"past", kms.LookupEventsRequest{EndTime: time.Now().Add(-time.Hour).Format(time.RFC3339)}, nil},
+		{"future", kms.LookupEventsRequest{StartTime: time.Now().Add(time.Hour).Format(time.RFC3339)}, nil},
+	} {
+		for _, n := range []*servicetest.Node{p.Node, p.Second} {
+			got, a := lookUp(t, n, p.Alice, c.q)
+			if !slices.Equal(namesOf(got), c.want) || a.SilentNodes != 0 {
+				t.Errorf("%s by %s: %v, %d silent; want %v", n.Name, c.name, namesOf(got), a.SilentNodes, c.want)
 			}
-			written++
-			s.records = append(s.records, index.Hit{Line: fmt.Appendf(nil, "%d", written), Time: at, At: index.Position{Time: at, File: 1, Offset: int64(10 * len(s.records))}})
 		}
-		for n := range rapid.IntRange(1, 4).Draw(t, "nodes") {
-			s := &scripted{early: func() bool {
-				stops--
-				return stops > 0 && rapid.IntRange(0, 3).Draw(t, "early") == 0
-			}}
-			trails = append(trails, s)
-			nodes = append(nodes, gate.New(gate.Config{NodeName: fmt.Sprintf("node-%d", n), Trail: s}, gate.NewTable()))
-			for range rapid.IntRange(0, 12).Draw(t, "records") {
-				write(n, rapid.Int64Range(1, 8).Draw(t, "time"))
-			}
+	}
+	all, _ := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{})
+	if all[0].EventName != "LookupEvents" {
+		t.Errorf("the latest record is %s, not that of the look-up before", all[0].EventName)
+	}
+	p.Second.Catalog.Seal()
+	if got, a := lookUp(t, p.Node, p.Alice, kms.LookupEventsRequest{KeyID: key}); a.SilentNodes != 1 || slices.Contains(namesOf(got), "Decrypt") {
+		t.Errorf("while a node is sealed: %v, %d silent", namesOf(got), a.SilentNodes)
+	}
+}
+
+// What is wrong with a look-up is said before anything is looked for.
+func TestLookupEventsRefuses(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	for name, c := range map[string]struct {
+		q    kms.LookupEventsRequest
+		code kms.Code
+	}{
+		"limit":      {kms.LookupEventsRequest{Limit: 1001}, kms.CodeValidation},
+		"start":      {kms.LookupEventsRequest{StartTime: "yesterday"}, kms.CodeValidation},
+		"end":        {kms.LookupEventsRequest{EndTime: "1969-12-31T00:00:00Z"}, kms.CodeValidation},
+		"order":      {kms.LookupEventsRequest{StartTime: "2026-01-02T00:00:00Z", EndTime: "2026-01-01T00:00:00Z"}, kms.CodeValidation},
+		"read only":  {kms.LookupEventsRequest{ReadOnly: "perhaps"}, kms.CodeValidation},
+		"account":    {kms.LookupEventsRequest{AccountID: "12"}, kms.CodeValidation},
+		"long":       {kms.LookupEventsRequest{Principal: strings.Repeat("x", 2049)}, kms.CodeValidation},
+		"key":        {kms.LookupEventsRequest{KeyID: "?"}, kms.CodeInvalidKeyID},
+		"alias":      {kms.LookupEventsRequest{KeyID: "alias/nowhere"}, kms.CodeNotFound},
+		"marker":     {kms.LookupEventsRequest{Marker: "bWFya2Vy"}, kms.CodeInvalidMarker},
+		"not base64": {kms.LookupEventsRequest{Marker: "?"}, kms.CodeInvalidMarker},
+	} {
+		_, err := w.Do(w.Alice, kms.OpLookupEvents, &c.q)
+		servicetest.Want(t, name, err, c.code)
+	}
+	none := w.Cluster.Node(servicetest.Options{Trail: broken{}})
+	_, err := none.Do(w.Alice, kms.OpLookupEvents, &kms.LookupEventsRequest{})
+	servicetest.Want(t, "an index that is being made", err, kms.CodeUnavailable)
+	if _, a := lookUp(t, w.Node, w.Alice, kms.LookupEventsRequest{}); a.SilentNodes != 1 {
+		t.Errorf("%d silent nodes, one cannot search", a.SilentNodes)
+	}
+	none.Trail = partial{}
+	for _, n := range []*servicetest.Node{w.Node, none} {
+		if _, a := lookUp(t, n, w.Alice, kms.LookupEventsRequest{}); a.SilentNodes != 1 {
+			t.Errorf("%s: %d silent nodes, one cannot read a file", n.Name, a.SilentNodes)
 		}
-		first := written
-		seen := map[string]bool{}
-		var after *eventPlace
-		before := int64(1 << 60)
-		for pages := 0; ; pages++ {
-			if pages > 200 {
-				t.Fatal("the pages do not end")
+	}
+	none.Trail = nil
+	_, err = none.Do(w.Alice, kms.OpLookupEvents, &kms.LookupEventsRequest{})
+	servicetest.Want(t, "no file", err, kms.CodeUnsupported)
+}
+
+// broken is a trail that cannot be searched.
+type broken struct{}
+
+func (broken) Search(context.Context, index.Query) (index.Page, error) {
+	return index.Page{}, errors.New("broken")
+}
+
+// partial is a trail of which a file cannot be read.
+type partial struct{}
+
+func (partial) Search(context.Context, index.Query) (index.Page, error) {
+	return index.Page{Partial: true}, nil
+}
+
+// A tenant sees what belongs to its account. What another one did with its keys belongs to both, but a refused call
+// tells nobody of another's resources.
+func TestTenantsLookUpTheirOwn(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	key := w.CreateKey(w.Alice)
+	arn := "arn:aws:kms:" + servicetest.FirstRegion + ":" + servicetest.AliceID + ":key/" + key
+	nowhere := arn[:len(arn)-4] + "0000"
+	own := w.CreateKey(w.Bob)
+	for _, name := range []string{arn, nowhere} {
+		_, err := w.Do(w.Bob, kms.OpEncrypt, &kms.EncryptRequest{KeyID: name, Plaintext: []byte("x")})
+		servicetest.Want(t, "encrypt", err, kms.CodeAccessDenied)
+	}
+	_, err := w.Do(servicetest.Credentials{}, kms.OpListKeys, &kms.ListRequest{})
+	servicetest.Want(t, "nobody", err, kms.CodeUnauthenticated)
+
+	for _, q := range []kms.LookupEventsRequest{{}, {AccountID: servicetest.AliceID}, {Principal: w.Alice.AccessKeyID}, {KeyID: own}, {ErrorCode: "unauthenticated"}, {KeyID: arn}} {
+		events, _ := lookUp(t, w.Node, w.Bob, q)
+		for _, e := range events {
+			if e.RecipientAccountID != servicetest.BobID && e.EventName != "CreateAccount" { // by the operator, of this account
+				t.Errorf("%+v shows %+v to the other tenant", q, e)
 			}
-			limit := rapid.IntRange(1, 7).Draw(t, "limit")
-			hits, next, err := pageOf(nodes, after, limit)
-			if err != nil || len(hits) > limit {
-				t.Fatalf("%d records for %d, %v", len(hits), limit, err)
-			}
-			for _, h := range hits {
-				if seen[string(h.Line)] || h.At.Time > before {
-					t.Fatalf("%s of time %d after time %d; seen before: %v", h.Line, h.At.Time, before, seen[string(h.Line)])
+			for _, r := range e.Resources {
+				if r.AccountID != servicetest.BobID {
+					t.Errorf("%+v tells of %s", q, r.ARN)
 				}
-				seen[string(h.Line)], before = true, h.At.Time
 			}
-			if next == nil {
-				break
-			}
-			again, err := decodePlace(next.encode())
-			if err != nil {
-				t.Fatal(err)
-			}
-			after = again
-			if rapid.IntRange(0, 4).Draw(t, "meanwhile") == 0 {
-				write(rapid.IntRange(0, len(nodes)-1).Draw(t, "node"), rapid.Int64Range(1, 12).Draw(t, "time"))
+			if q.KeyID == arn || q.AccountID == servicetest.AliceID {
+				t.Errorf("a refused call is found by what it was refused: %+v", e)
 			}
 		}
-		for i := 1; i <= first; i++ {
-			if !seen[fmt.Sprint(i)] {
-				t.Fatalf("record %d was skipped", i)
-			}
-		}
-	})
+	}
+	// The calls that were refused are told alike, whether the key is there or not.
+	refused, a := lookUp(t, w.Node, w.Bob, kms.LookupEventsRequest{ErrorCode: "access_denied", EventName: "Encrypt"})
+	if len(refused) != 2 || strings.Contains(string(a.Events[0]), `"resources"`) || strings.Contains(string(a.Events[1]), `"resources"`) {
+		t.Errorf("%s", a.Events)
+	}
+	// Whose key it is sees who tried to use it.
+	tried, _ := lookUp(t, w.Node, w.Alice, kms.LookupEventsRequest{KeyID: key, ErrorCode: "access_denied"})
+	if len(tried) != 1 || tried[0].UserIdentity.PrincipalID != servicetest.BobID || tried[0].UserIdentity.AccessKeyID != "" || len(tried[0].Resources) != 1 || tried[0].Resources[0].ARN != arn {
+		t.Errorf("the owner of the key sees %+v", tried)
+	}
+	// The operator's root sees all, calls of nobody too.
+	seen, _ := lookUp(t, w.Node, w.Root, kms.LookupEventsRequest{ErrorCode: "unauthenticated"})
+	if len(seen) != 1 || seen[0].RecipientAccountID != "" {
+		t.Errorf("the operator sees %+v", seen)
+	}
+	if seen, _ = lookUp(t, w.Node, w.Root, kms.LookupEventsRequest{KeyID: arn, EventName: "Encrypt"}); len(seen) != 1 {
+		t.Errorf("the operator finds %d refused calls of the key", len(seen))
+	}
 }
 
-func FuzzEventMarker(f *testing.F) {
-	f.Add(eventPlace{Node: "node-1", Position: index.Position{Time: 1, File: 2, Offset: 3}}.encode())
-	f.Add(strings.Repeat("x", 24))
-	f.Fuzz(func(t *testing.T, s string) {
-		p, err := decodePlace(s)
-		if err == nil && p.encode() != s {
-			t.Errorf("%q is read as %+v", s, p)
+// Who of the operator account sees all is as the policies say: deny wins. Of another account nobody does, whatever they say.
+func TestReadAuditIsTheOperators(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	w.CreateKey(w.Alice)
+	look := servicetest.Statement("Allow", "cloudtrail:LookupEvents", "*")
+	for i, c := range []struct {
+		name       string
+		root       servicetest.Credentials
+		statements []string
+		code       kms.Code
+		all        bool
+	}{
+		{"nothing", w.Root, []string{servicetest.Statement("Allow", "kms:*", "*")}, kms.CodeAccessDenied, false},
+		{"audit without look-up", w.Root, []string{servicetest.Statement("Allow", "lockstep:ReadAudit", "*")}, kms.CodeAccessDenied, false},
+		{"look-up", w.Root, []string{look}, "", false},
+		{"audit", w.Root, []string{look, servicetest.Statement("Allow", "lockstep:ReadAudit", "*")}, "", true},
+		{"everything", w.Root, []string{servicetest.Statement("Allow", "*", "*")}, "", true},
+		{"denied", w.Root, []string{servicetest.Statement("Allow", "*", "*"), servicetest.Statement("Deny", "Lockstep:readaudit", "*")}, "", false},
+		{"look-up denied", w.Root, []string{servicetest.Statement("Allow", "*", "*"), servicetest.Statement("Deny", "cloudtrail:*", "*")}, kms.CodeAccessDenied, false},
+		{"another account", w.Bob, []string{servicetest.Statement("Allow", "*", "*")}, "", false},
+	} {
+		of := servicetest.World{Cluster: w.Cluster, Node: w.Node, Alice: c.root, Bob: w.Bob} // who hires is of that account
+		user := of.NewUser(t, fmt.Sprintf("user-%d", i), servicetest.Policy(c.statements...))
+		answer, err := w.Do(user, kms.OpLookupEvents, &kms.LookupEventsRequest{Principal: w.Alice.AccessKeyID})
+		servicetest.Want(t, c.name, err, c.code)
+		if err == nil && (len(answer.(*kms.LookupEventsAnswer).Events) > 0) != c.all {
+			t.Errorf("%s: sees all is %v", c.name, !c.all)
 		}
-	})
-}
-
-// pageOf is one page of what some nodes find.
-func pageOf(nodes []*gate.Gate, after *eventPlace, limit int) ([]index.Hit, *eventPlace, error) {
-	var found []eventsAnswer
-	for _, s := range nodes {
-		q := &eventsQuestion{Query: index.Query{Limit: limit}, After: after}
-		a, err := answerEvents(context.Background(), s.NodeName, s.Trail, q)
-		if err != nil {
-			return nil, nil, err
-		}
-		found = append(found, a)
-	}
-	hits, next := mergeEvents(found, limit, 1<<20)
-	return hits, next, nil
-}
-
-// busyTrail is searched until it is let go.
-type busyTrail struct {
-	let           chan struct{}
-	running, most atomic.Int32
-	bytes         atomic.Int64
-}
-
-func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error) {
-	now := b.running.Add(1)
-	defer b.running.Add(-1)
-	for most := b.most.Load(); now > most && !b.most.CompareAndSwap(most, now); most = b.most.Load() {
-	}
-	b.bytes.Store(int64(q.Bytes))
-	<-b.let
-	return index.Page{}, nil
-}
-
-// Of those whom members ask for, too, a few are answered at a time, and one account cannot take the turns of the others.
-func TestMembersAreAnsweredInTurn(t *testing.T) {
-	trail := &busyTrail{let: make(chan struct{})}
-	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookups()
-	look := func(account string) error {
-		_, err := l.answerMember(context.Background(), s, nil, &eventsQuestion{Account: account})
-		return err
-	}
-	const beyond = 5
-	greedy, other := make(chan error, eventsAccount+beyond), make(chan error, 1)
-	for range eventsAccount + beyond {
-		go func() { greedy <- look("greedy") }()
-	}
-	patience := time.After(time.Minute)
-	for range beyond { // none of the others can be done
-		select {
-		case err := <-greedy:
-			if kms.CodeOf(err) != kms.CodeThrottled {
-				t.Errorf("beyond the share: %v", err)
-			}
-		case <-patience:
-			close(trail.let)
-			t.Fatal("an account got more than its share")
-		}
-	}
-	go func() { other <- look("other") }()
-	close(trail.let)
-	if err := <-other; err != nil {
-		t.Errorf("another account: %v", err)
-	}
-	for range eventsAccount {
-		if err := <-greedy; err != nil {
-			t.Errorf("within the share: %v", err)
-		}
-	}
-	if most := int(trail.most.Load()); most > eventsRunning() {
-		t.Errorf("%d looked up at a time, want %d at most", most, eventsRunning())
-	}
-	if got := trail.bytes.Load(); got != memberBytes {
-		t.Errorf("an answer has up to %d bytes, want %d", got, memberBytes)
 	}
 }

@@ -1,5 +1,8 @@
 // Package servicetest runs the real service over a real state machine in memory, without Raft: a
 // shared log that nodes apply when they are told to. Its faults are switches. For tests only.
+//
+// The package also has the helpers that the tests of service and of its subjects share. Most of those tests begin with
+// NewWorld. ValidRequests has a valid request for every operation.
 package servicetest
 
 import (

@@ -1,0 +1,140 @@
+package iam_test
+
+import (
+	"crypto/x509"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+// A client certificate gets credentials of the role that it is, with which clients of AWS sign; they are called by its serial
+// number and end with it at the latest.
+func TestCertificateGetsCredentials(t *testing.T) {
+	c := servicetest.NewClock()
+	w := newWorld(t, servicetest.Options{Now: c.Now})
+	ca := servicetest.NewIssuingCA(t, c.Now())
+	key := w.CreateKey(w.Alice)
+	shop := w.NewRole(t, "shop", servicetest.AnchorTrust("a", ""), servicetest.Permit("kms:Encrypt", "*", `{"StringEquals":{"aws:PrincipalTag/x509Subject/CN":"orders-1"}}`))
+	other := w.NewRole(t, "other", servicetest.AnchorTrust("a", ""), "")
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", func(x *x509.Certificate) { x.NotAfter = c.Now().Add(2 * time.Hour) }))
+
+	const session = "arn:aws:sts::" + servicetest.AliceID + ":assumed-role/shop/abc123"
+	for what, q := range map[string]kms.AssumeRoleRequest{
+		"without a name": {RoleARN: shop}, "with a name, which is not another's": {RoleARN: shop, RoleSessionName: "ann"},
+		"for longer than a chained role": {RoleARN: shop, DurationSeconds: new(7000)},
+	} {
+		a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &q)
+		servicetest.Want(t, what, err, "")
+		s := a.(*kms.SessionAnswer)
+		if s.AssumedRoleARN != session || !strings.HasSuffix(s.AssumedRoleID, ":abc123") {
+			t.Errorf("%s: %+v", what, s)
+		}
+		_, err = servicetest.DoWithProof(w.Node, bySession(t, c.Now(), s), kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+		servicetest.Want(t, what+", signed", err, "")
+	}
+	a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43200)})
+	servicetest.Want(t, "for longer than the certificate", err, "")
+	if end := a.(*kms.SessionAnswer).Expiration; !end.Equal(c.Now().Add(2 * time.Hour).UTC().Truncate(time.Second)) {
+		t.Errorf("ends %s, the certificate in 2 h of %s", end, c.Now())
+	}
+	for what, row := range map[string]struct {
+		q    kms.AssumeRoleRequest
+		code kms.Code
+	}{
+		"another role":                {kms.AssumeRoleRequest{RoleARN: other, RoleSessionName: "ann"}, kms.CodeAccessDenied},
+		"another role without a name": {kms.AssumeRoleRequest{RoleARN: other}, kms.CodeValidation},
+		"tags":                        {kms.AssumeRoleRequest{RoleARN: shop, Tags: map[string]string{"x509Subject/CN": "ann"}}, kms.CodeAccessDenied},
+		"longer than the role's":      {kms.AssumeRoleRequest{RoleARN: shop, DurationSeconds: new(43201)}, kms.CodeValidation},
+	} {
+		_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &row.q)
+		servicetest.Want(t, what, err, row.code)
+	}
+	_, err = servicetest.DoWithProof(w.Node, client, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{})
+	servicetest.Want(t, "a session of one's own", err, kms.CodeAccessDenied)
+	if !strings.Contains(err.Error(), shop) {
+		t.Errorf("the refusal names no way: %v", err)
+	}
+	// The session is one of the role: its own credentials get no others of it.
+	_, err = servicetest.DoWithProof(w.Node, bySession(t, c.Now(), a.(*kms.SessionAnswer)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "again"})
+	servicetest.Want(t, "again, by the session", err, kms.CodeAccessDenied)
+	w.Must(t, w.Alice, kms.OpRevokeSessions, &kms.RevokeSessionsRequest{Name: "shop"})
+	servicetest.Want(t, "revoked", servicetest.WhoAmI(w.Node, a.(*kms.SessionAnswer)), kms.CodeUnauthenticated)
+}
+
+// A Deny keeps a certificate from credentials that last, whoever wrote it and whatever name is asked for.
+func TestDeniedCertificateGetsNoCredentials(t *testing.T) {
+	c := servicetest.NewClock()
+	w := newWorld(t, servicetest.Options{Now: c.Now})
+	ca := servicetest.NewIssuingCA(t, c.Now())
+	shop := w.NewRole(t, "shop", servicetest.AnchorTrust("a", ""), "")
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", nil))
+	named := func(name string) string { return `{"StringEquals":{"sts:RoleSessionName":"` + name + `"}}` }
+	slow := `{"StringLike":{"sts:RoleSessionName":["` + strings.Repeat(`x","`, 50) + `x"]}}`
+	for _, row := range []struct {
+		what     string
+		document kms.PolicyDocument
+		code     kms.Code
+	}{
+		{"nothing said", servicetest.Permit("kms:Encrypt", "*"), ""},
+		{"denied", servicetest.Policy(servicetest.Statement("Allow", "*", "*"), servicetest.Statement("Deny", "sts:*", "*")), kms.CodeAccessDenied},
+		{"its name denied", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", named("abc123"))), kms.CodeAccessDenied},
+		{"another name denied", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", named("ann"))), ""},
+		{"denied where it does not apply", servicetest.Policy(servicetest.Statement("Deny", "sts:AssumeRole", "*", slow)), ""},
+	} {
+		w.PutPolicy(t, "role/", "shop", row.document)
+		for _, name := range []string{"", "ann"} {
+			_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
+			servicetest.Want(t, row.what+", as "+name, err, row.code)
+		}
+	}
+}
+
+// A trust policy that denies every source but the trust anchor keeps nothing from its certificates.
+func TestGuardedCertificateGetsCredentials(t *testing.T) {
+	c := servicetest.NewClock()
+	w := newWorld(t, servicetest.Options{Now: c.Now})
+	ca := servicetest.NewIssuingCA(t, c.Now())
+	guarded := strings.TrimSuffix(string(servicetest.AnchorTrust("a", "")), "]}") + `,{"Effect":"Deny","Action":"sts:AssumeRole","Principal":"*","Condition":{"ArnNotEquals":{"aws:SourceArn":"arn:aws:rolesanywhere::` + servicetest.AliceID + `:trust-anchor/a"}}}]}`
+	shop := w.NewRole(t, "shop", kms.PolicyDocument(guarded), "")
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	_, err := servicetest.DoWithProof(w.Node, servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", nil)), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop})
+	servicetest.Want(t, "credentials", err, "")
+}
+
+// A role that may assume itself gives its certificates what it gives to anyone: the name that is asked for, for an hour at most.
+func TestCertificateChainsItsRole(t *testing.T) {
+	c := servicetest.NewClock()
+	w := newWorld(t, servicetest.Options{Now: c.Now})
+	ca := servicetest.NewIssuingCA(t, c.Now())
+	trust := strings.TrimSuffix(string(servicetest.AnchorTrust("a", "")), "]}") + `,{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"` + servicetest.IAMARN(servicetest.AliceID, "root") + `"}}]}`
+	shop := w.NewRole(t, "shop", kms.PolicyDocument(trust), servicetest.Permit("sts:AssumeRole", "*"))
+	w.Must(t, w.Alice, kms.OpCreateTrustAnchor, &kms.CreateTrustAnchorRequest{Name: "a", Certificate: ca.PEM(), Mappings: []kms.CertificateMapping{{Role: "shop", CommonName: "*"}}})
+	client := servicetest.ByCertificate(servicetest.AliceID, ca.Client(t, "orders-1", nil))
+	for name, called := range map[string]string{"ann": "ann", "": "abc123"} {
+		a, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: name})
+		servicetest.Want(t, "as "+name, err, "")
+		if arn := a.(*kms.SessionAnswer).AssumedRoleARN; !strings.HasSuffix(arn, "/shop/"+called) {
+			t.Errorf("as %q: %s", name, arn)
+		}
+	}
+	_, err := servicetest.DoWithProof(w.Node, client, kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: shop, RoleSessionName: "ann", DurationSeconds: new(7200)})
+	servicetest.Want(t, "two hours", err, kms.CodeValidation)
+}
+
+// A session that asks for more than an hour of another role is told of role chaining, not of the role's own limit.
+func TestChainingIsNamed(t *testing.T) {
+	w := newWorld(t, servicetest.Options{})
+	first := w.NewRole(t, "first", servicetest.Trusting(servicetest.IAMARN(servicetest.AliceID, "root")), "")
+	next := w.NewRole(t, "next", servicetest.Trusting(first), "")
+	s := w.Assume(t, w.Alice, &kms.AssumeRoleRequest{RoleARN: first})
+	_, err := servicetest.DoWithProof(w.Node, servicetest.Bearer(s.SessionToken), kms.OpAssumeRole, &kms.AssumeRoleRequest{RoleARN: next, RoleSessionName: "chained", DurationSeconds: new(7200)})
+	servicetest.Want(t, "two hours", err, kms.CodeValidation)
+	if !strings.Contains(err.Error(), "1 hour session limit for roles assumed by role chaining") {
+		t.Error(err)
+	}
+}

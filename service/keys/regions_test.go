@@ -1,0 +1,409 @@
+package keys_test
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/servicetest"
+)
+
+const thirdRegion = "ap-south-1"
+
+// threeRegions is a world that serves three regions, and alice in each of them.
+func threeRegions(t *testing.T) (w *world, first, second, third servicetest.Caller) {
+	t.Helper()
+	w = newWorld(t, servicetest.Options{Regions: []string{servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion}})
+	return w, w.In(servicetest.FirstRegion), w.In(servicetest.SecondRegion), w.In(thirdRegion)
+}
+
+// crosses encrypts in each region and decrypts in each.
+func crosses(t *testing.T, key, material string, all ...servicetest.Caller) {
+	t.Helper()
+	for _, from := range all {
+		ciphertext := from.Encrypt(t, key)
+		for _, to := range all {
+			to.Decrypts(t, key, ciphertext, material)
+		}
+	}
+}
+
+// A replica shares id and material with its primary, and nothing else.
+func TestRegionsShareMaterial(t *testing.T) {
+	w, first, second, third := threeRegions(t)
+	q := &kms.CreateKeyRequest{MultiRegion: true, Description: "primary", Tags: map[string]string{"a": "1"}}
+	k := first.NewKey(t, q)
+	key := k.KeyID
+	if len(key) != 36 || !strings.HasPrefix(key, "mrk-") || !k.MultiRegion {
+		t.Errorf("made %+v", k)
+	}
+	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion)
+	single := first.NewKey(t, servicetest.SymmetricKey)
+	if strings.HasPrefix(single.KeyID, "mrk-") || single.MultiRegion || single.MultiRegionConfiguration != nil {
+		t.Errorf("made %+v", single)
+	}
+	to := func(key, region string) *kms.ReplicateKeyRequest {
+		return &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: region}
+	}
+	w.Refused(t, "no region", first, kms.OpReplicateKey, to(key, ""), kms.CodeValidation)
+	w.Refused(t, "an unserved region", first, kms.OpReplicateKey, to(key, "eu-central-1"), kms.CodeValidation)
+	w.Refused(t, "its own region", first, kms.OpReplicateKey, to(key, servicetest.FirstRegion), kms.CodeAlreadyExists)
+	w.Refused(t, "a single-region key", first, kms.OpReplicateKey, to(single.KeyID, servicetest.SecondRegion), kms.CodeUnsupported)
+	w.Refused(t, "a key of another region", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	w.Refused(t, "a policy that is none", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion, Policy: "{}"}, kms.CodeMalformedPolicy)
+
+	full := to(key, servicetest.SecondRegion)
+	full.Description, full.Tags = "replica", map[string]string{"b": "2"}
+	a := first.Must(t, kms.OpReplicateKey, full).(*kms.ReplicateKeyAnswer)
+	arn := "arn:aws:kms:" + servicetest.SecondRegion + ":" + servicetest.AliceID + ":key/" + key
+	if a.Key.ARN != arn || a.Key.Region != servicetest.SecondRegion || a.Key.Description != "replica" || !maps.Equal(a.Tags, full.Tags) ||
+		a.Policy != auth.DefaultKeyPolicy("aws", servicetest.AliceID) || a.Key.KeyState != kms.StateEnabled || a.Key.CurrentKeyMaterialID != k.CurrentKeyMaterialID {
+		t.Errorf("replicated %+v", a)
+	}
+	w.Refused(t, "a region that has one", first, kms.OpReplicateKey, full, kms.CodeAlreadyExists)
+	w.Refused(t, "a replica", second, kms.OpReplicateKey, to(key, thirdRegion), kms.CodeUnsupported)
+	first.Replicate(t, key, thirdRegion)
+	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
+	second.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
+	third.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion)
+	crosses(t, key, k.CurrentKeyMaterialID, first, second, third)
+
+	// What is of one region stays there.
+	w.Refused(t, "the ARN of another region", first, kms.OpEncrypt, &kms.EncryptRequest{KeyID: arn, Plaintext: []byte(servicetest.Message)}, kms.CodeNotFound)
+	first.Must(t, kms.OpUpdateKeyDescription, &kms.UpdateKeyDescriptionRequest{KeyID: key, Description: "changed"})
+	third.Must(t, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"c": "3"}})
+	second.Must(t, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/here", TargetKeyID: key})
+	for i, do := range []servicetest.Caller{first, second, third} {
+		var tags []string
+		for _, tag := range do.Must(t, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key}).(*kms.ListResourceTagsAnswer).Tags {
+			tags = append(tags, tag.Key+tag.Value)
+		}
+		aliases := len(do.Must(t, kms.OpListAliases, &kms.ListAliasesRequest{KeyID: key}).(*kms.ListAliasesAnswer).Aliases)
+		got := fmt.Sprint(do.Describe(t, key).Description, tags, aliases)
+		if want := []string{"changed[a1]0", "replica[b2]1", "[c3]0"}[i]; strings.ReplaceAll(got, " ", "") != want {
+			t.Errorf("region %d has %s, want %s", i, got, want)
+		}
+	}
+	second.Must(t, kms.OpDisableKey, &kms.KeyRequest{KeyID: "alias/here"})
+	first.WantState(t, key, kms.StateEnabled)
+	second.WantState(t, key, kms.StateDisabled)
+	w.Refused(t, "where it is disabled", second, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(servicetest.Message)}, kms.CodeKeyDisabled)
+	crosses(t, key, k.CurrentKeyMaterialID, first, third)
+}
+
+// Keys that sign and that authenticate are the same in all their regions too.
+func TestRegionsOfOtherKeys(t *testing.T) {
+	_, first, second, _ := threeRegions(t)
+	q := *servicetest.SigningKey
+	q.MultiRegion = true
+	key := first.NewKey(t, &q).KeyID
+	first.Replicate(t, key, servicetest.SecondRegion)
+	s := &servicetest.Subject{Name: key}
+	s.Signature = first.Must(t, kms.OpSign, servicetest.SignRequest(s)).(*kms.SignAnswer).Signature
+	second.Must(t, kms.OpVerify, servicetest.ValidRequests[kms.OpVerify].Request(s))
+	q = *servicetest.MACKey
+	q.MultiRegion = true
+	s.Name = first.NewKey(t, &q).KeyID
+	first.Replicate(t, s.Name, servicetest.SecondRegion)
+	s.MAC = second.Must(t, kms.OpGenerateMac, servicetest.MACRequest(s)).(*kms.GenerateMacAnswer).Mac
+	first.Must(t, kms.OpVerifyMac, servicetest.ValidRequests[kms.OpVerifyMac].Request(s))
+}
+
+// The primary key is rotated, for all; when another key becomes the primary, rotation goes with it.
+func TestRegionsRotateWithThePrimary(t *testing.T) {
+	w, first, second, third := threeRegions(t)
+	key := first.NewKey(t, servicetest.RegionalKey).KeyID
+	first.Replicate(t, key, servicetest.SecondRegion, thirdRegion)
+	all := []servicetest.Caller{first, second, third}
+	byKey := &kms.KeyRequest{KeyID: key}
+	enable := &kms.EnableKeyRotationRequest{KeyID: key, RotationPeriodInDays: new(90)}
+	old := third.Encrypt(t, key)
+	was := first.Describe(t, key).CurrentKeyMaterialID
+	rotated := func(what string) {
+		t.Helper()
+		now := first.Describe(t, key).CurrentKeyMaterialID
+		if now == was {
+			t.Fatalf("%s: the material is still the same", what)
+		}
+		was = now
+		for i, do := range all {
+			if got := do.Describe(t, key).CurrentKeyMaterialID; got != now {
+				t.Errorf("%s: region %d has %s, want %s", what, i, got, now)
+			}
+		}
+		crosses(t, key, now, all...)
+	}
+	made := was
+	first.Must(t, kms.OpRotateKeyOnDemand, byKey)
+	rotated("on demand")
+	for _, do := range all {
+		do.Decrypts(t, key, old, made)
+	}
+	for _, op := range []*kms.Operation{kms.OpRotateKeyOnDemand, kms.OpDisableKeyRotation} {
+		w.Refused(t, op.Name+" of a replica", second, op, byKey, kms.CodeUnsupported)
+	}
+	w.Refused(t, "automatic rotation of a replica", second, kms.OpEnableKeyRotation, enable, kms.CodeUnsupported)
+
+	first.Must(t, kms.OpEnableKeyRotation, enable)
+	for i, do := range all {
+		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.RotationPeriodInDays != 90 || r.OnDemandRotations != 1 || r.NextRotationDate == nil {
+			t.Errorf("region %d is rotated so: %+v", i, r)
+		}
+	}
+	w.pass(t, 92*24*time.Hour)
+	rotated("automatically")
+
+	next := *first.Rotation(t, key).NextRotationDate
+	move := func(region string) *kms.UpdatePrimaryRegionRequest {
+		return &kms.UpdatePrimaryRegionRequest{KeyID: key, PrimaryRegion: region}
+	}
+	w.Refused(t, "to where it is", first, kms.OpUpdatePrimaryRegion, move(servicetest.FirstRegion), kms.CodeUnsupported)
+	w.Refused(t, "to an unserved region", first, kms.OpUpdatePrimaryRegion, move("eu-central-1"), kms.CodeValidation)
+	w.Refused(t, "from a replica", second, kms.OpUpdatePrimaryRegion, move(thirdRegion), kms.CodeUnsupported)
+	second.Must(t, kms.OpDisableKey, byKey)
+	w.Refused(t, "to a disabled replica", first, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion), kms.CodeKeyDisabled)
+	second.Must(t, kms.OpEnableKey, byKey)
+	if a := first.Must(t, kms.OpUpdatePrimaryRegion, move(servicetest.SecondRegion)).(*kms.KeyAnswer).Key; a.MultiRegionConfiguration.MultiRegionKeyType != "REPLICA" {
+		t.Errorf("the former primary key is answered as %+v", a)
+	}
+	first.WantRelation(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
+	second.WantRelation(t, key, "PRIMARY", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
+	third.WantRelation(t, key, "REPLICA", servicetest.SecondRegion, servicetest.FirstRegion, thirdRegion)
+	w.Refused(t, "the former primary key", first, kms.OpRotateKeyOnDemand, byKey, kms.CodeUnsupported)
+	for i, do := range all {
+		if r := do.Rotation(t, key); !r.KeyRotationEnabled || r.OnDemandRotations != 1 || r.NextRotationDate == nil || !r.NextRotationDate.Equal(next) {
+			t.Errorf("after the move region %d is rotated so: %+v", i, r)
+		}
+	}
+	second.Must(t, kms.OpRotateKeyOnDemand, byKey)
+	rotated("by the new primary key")
+	before := w.Recorded()
+	w.pass(t, 91*24*time.Hour)
+	rotated("automatically by the new primary key")
+	var events []any
+	for _, r := range w.Records()[before:] {
+		if r["eventName"] == "RotateKey" {
+			events = append(events, r["awsRegion"])
+		}
+	}
+	if len(events) != 1 || events[0] != servicetest.SecondRegion {
+		t.Errorf("rotations in %v", events)
+	}
+	single := first.NewKey(t, servicetest.RegionalKey).KeyID
+	w.Refused(t, "where it has no replica", first, kms.OpUpdatePrimaryRegion, &kms.UpdatePrimaryRegionRequest{KeyID: single, PrimaryRegion: servicetest.SecondRegion}, kms.CodeUnsupported)
+}
+
+// A primary key waits for its last replica, and the material goes with the last key.
+func TestRegionsAreDestroyed(t *testing.T) {
+	const days = 24 * time.Hour
+	w, first, second, third := threeRegions(t)
+	k := first.NewKey(t, servicetest.RegionalKey)
+	key := k.KeyID
+	first.Replicate(t, key, servicetest.SecondRegion, thirdRegion)
+	byKey := &kms.KeyRequest{KeyID: key}
+	schedule := func(do servicetest.Caller, window int) kms.KeyMetadata {
+		t.Helper()
+		return do.Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: &window}).(*kms.KeyAnswer).Key
+	}
+	if a := schedule(first, 9); a.KeyState != kms.StatePendingReplicaDeletion || a.DeletionDate != nil || a.PendingDeletionWindowInDays != 9 {
+		t.Errorf("scheduled %+v", a)
+	}
+	crosses(t, key, k.CurrentKeyMaterialID, second, third) // which go on
+	w.Refused(t, "replicate", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
+	w.pass(t, 30*days) // nothing comes of it
+	first.WantState(t, key, kms.StatePendingReplicaDeletion)
+	first.Must(t, kms.OpCancelKeyDeletion, byKey)
+	first.WantState(t, key, kms.StateDisabled)
+	first.Must(t, kms.OpEnableKey, byKey)
+	crosses(t, key, k.CurrentKeyMaterialID, first, second, third)
+	schedule(first, 9)
+
+	ciphertext := third.Encrypt(t, key)
+	if a := schedule(second, 7); a.KeyState != kms.StatePendingDeletion || a.DeletionDate == nil {
+		t.Errorf("scheduled %+v", a)
+	}
+	w.pass(t, 7*days)
+	w.Refused(t, "a destroyed replica", second, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	first.WantState(t, key, kms.StatePendingReplicaDeletion)
+	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion, thirdRegion)
+	third.WantRelation(t, key, "REPLICA", servicetest.FirstRegion, thirdRegion)
+	third.Decrypts(t, key, ciphertext, k.CurrentKeyMaterialID)
+
+	schedule(third, 8)
+	w.pass(t, 8*days)
+	w.Refused(t, "the last replica", third, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	got := first.Describe(t, key)
+	if at := w.After(9 * days); got.KeyState != kms.StatePendingDeletion || got.DeletionDate == nil || at.Sub(*got.DeletionDate).Abs() > time.Second {
+		t.Fatalf("after its last replica the primary key is %+v, want its deletion at %v", got, at)
+	}
+	first.WantRelation(t, key, "PRIMARY", servicetest.FirstRegion)
+	if !w.live(k.CurrentKeyMaterialID) {
+		t.Fatal("the material did not outlive the replicas")
+	}
+	first.Must(t, kms.OpCancelKeyDeletion, byKey)
+	first.Must(t, kms.OpEnableKey, byKey)
+	first.Decrypts(t, key, ciphertext, k.CurrentKeyMaterialID)
+	schedule(first, 7)
+	w.pass(t, 7*days-time.Minute)
+	if !w.live(k.CurrentKeyMaterialID) {
+		t.Fatal("the material went before the window was over")
+	}
+	w.pass(t, time.Minute)
+	w.Refused(t, "the primary key", first, kms.OpDescribeKey, &kms.DescribeKeyRequest{KeyID: key}, kms.CodeNotFound)
+	if w.live(k.CurrentKeyMaterialID) {
+		t.Error("the material outlived the last key")
+	}
+}
+
+// A replica of a key of imported material waits for the same material, and material that is announced for it in
+// every region.
+func TestRegionsOfImportedMaterial(t *testing.T) {
+	w, first, second, _ := threeRegions(t)
+	key := first.NewKey(t, &kms.CreateKeyRequest{MultiRegion: true, Origin: kms.OriginExternal}).KeyID
+	w.Refused(t, "without material", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: servicetest.SecondRegion}, kms.CodeInvalidState)
+	here, one, two := first.BeginImport(t, key), servicetest.RandomBytes(32), servicetest.RandomBytes(32)
+	id := here.Complete(t, one)
+	ciphertext := first.Encrypt(t, key)
+	first.Replicate(t, key, servicetest.SecondRegion)
+	second.WantState(t, key, kms.StatePendingImport)
+	second.WantMaterials(t, key, "CURRENT PENDING_IMPORT")
+	w.Refused(t, "before its import", second, kms.OpDecrypt, &kms.DecryptRequest{KeyID: key, CiphertextBlob: ciphertext}, kms.CodeInvalidState)
+	there := second.BeginImport(t, key)
+	q := there.Request(t, one)
+	q.ImportToken = here.Answer.ImportToken
+	w.Refused(t, "a token of the primary key", second, kms.OpImportKeyMaterial, q, kms.CodeInvalidImportToken)
+	w.Refused(t, "other material", second, kms.OpImportKeyMaterial, there.Request(t, two), kms.CodeIncorrectKeyMaterial)
+	w.Refused(t, "new material of a replica", second, kms.OpImportKeyMaterial, there.Request(t, two, asNew), kms.CodeUnsupported)
+	if got := there.Complete(t, one); got != id {
+		t.Errorf("the replica calls the material %s, the primary key %s", got, id)
+	}
+	crosses(t, key, id, first, second)
+
+	// It is deleted in one region, and expires in one region, without harm to the other.
+	first.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
+	first.WantState(t, key, kms.StatePendingImport)
+	second.Decrypts(t, key, ciphertext, id)
+	here.Complete(t, one)
+	there.Complete(t, one, until(w.After(time.Hour)))
+	if k := first.Describe(t, key); k.ExpirationModel != kms.MaterialDoesNotExpire {
+		t.Errorf("the expiry of the replica is the primary key's: %+v", k)
+	}
+	w.pass(t, 2*time.Hour)
+	second.WantState(t, key, kms.StatePendingImport)
+	first.Decrypts(t, key, ciphertext, id)
+	if !w.live(id) {
+		t.Error("the material is gone, which the primary key has")
+	}
+	there.Complete(t, one)
+
+	// The next material.
+	rotate := func(code kms.Code) {
+		t.Helper()
+		_, err := first(kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+		servicetest.Want(t, "rotate", err, code)
+	}
+	const waiting = "PENDING_MULTI_REGION_IMPORT_AND_ROTATION"
+	rotate(kms.CodeInvalidState)
+	next := here.Complete(t, two, asNew)
+	first.WantMaterials(t, key, "CURRENT IMPORTED", waiting+" IMPORTED")
+	second.WantMaterials(t, key, "CURRENT IMPORTED", waiting+" PENDING_IMPORT")
+	crosses(t, key, id, first, second) // meanwhile
+	rotate(kms.CodeInvalidState)
+	there.Complete(t, two)
+	first.WantMaterials(t, key, "CURRENT IMPORTED", "PENDING_ROTATION IMPORTED")
+	second.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: next})
+	second.WantMaterials(t, key, "CURRENT IMPORTED", waiting+" PENDING_IMPORT")
+	if !w.live(next) {
+		t.Error("announced material is gone, which the primary key has")
+	}
+	rotate(kms.CodeInvalidState)
+	there.Complete(t, two)
+	crosses(t, key, id, first, second)
+	rotate("")
+	for _, do := range []servicetest.Caller{first, second} {
+		do.WantMaterials(t, key, "NON_CURRENT IMPORTED", "CURRENT IMPORTED ON_DEMAND")
+		do.Decrypts(t, key, ciphertext, id)
+	}
+	crosses(t, key, next, first, second)
+
+	// Forgotten by the primary key it is forgotten by all.
+	third := here.Complete(t, servicetest.RandomBytes(32), asNew)
+	first.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key, KeyMaterialID: third})
+	for _, do := range []servicetest.Caller{first, second} {
+		do.WantMaterials(t, key, "NON_CURRENT IMPORTED", "CURRENT IMPORTED ON_DEMAND")
+		do.WantState(t, key, kms.StateEnabled)
+	}
+	if w.live(third) {
+		t.Error("material that all forgot is still there")
+	}
+	for _, do := range []servicetest.Caller{first, second} {
+		do.Must(t, kms.OpDeleteImportedKeyMaterial, &kms.DeleteImportedKeyMaterialRequest{KeyID: key})
+	}
+	if w.live(next) || !w.live(id) {
+		t.Error("the current material is still there, or the old one is gone")
+	}
+}
+
+// A key is in eight regions at most: all of it is written in one transaction.
+func TestRegionsAreLimited(t *testing.T) {
+	var o servicetest.Options
+	for i := range 9 {
+		o.Regions = append(o.Regions, fmt.Sprintf("test-region-%d", i+1))
+	}
+	w := newWorld(t, o)
+	first := w.In("")
+	key := first.NewKey(t, servicetest.RegionalKey).KeyID
+	first.Replicate(t, key, o.Regions[1:8]...)
+	w.Refused(t, "a ninth region", first, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: key, ReplicaRegion: o.Regions[8]}, kms.CodeLimitExceeded)
+	first.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+	crosses(t, key, first.Describe(t, key).CurrentKeyMaterialID, first, w.In(o.Regions[7]))
+
+	// One that is gone makes room.
+	w.In(o.Regions[7]).Must(t, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: key, PendingWindowInDays: new(7)})
+	w.pass(t, 7*24*time.Hour)
+	first.Replicate(t, key, o.Regions[8])
+	w.Refused(t, "an unserved region", w.In("eu-central-1"), kms.OpListKeys, &kms.ListRequest{}, kms.CodeValidation)
+}
+
+// What a change of one region writes for another is decided on that one's record: one that was changed meanwhile, by a
+// decision that is older and comes first, is not overwritten.
+func TestRegionsKeepWhatTheOthersChanged(t *testing.T) {
+	w, first, _, _ := threeRegions(t)
+	key := first.NewKey(t, servicetest.RegionalKey).KeyID
+	first.Replicate(t, key, servicetest.SecondRegion)
+	n := w.Cluster.Node(servicetest.Options{Regions: []string{servicetest.FirstRegion, servicetest.SecondRegion, thirdRegion}})
+	caughtUp(t, n)
+	decided, may, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	n.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) { close(decided); <-may }})
+	go func() {
+		call := servicetest.Call(w.Alice, kms.OpTagResource, &kms.TagResourceRequest{KeyID: key, Tags: map[string]string{"a": "b"}})
+		call.Region = servicetest.SecondRegion
+		_, err := n.Service.Do(t.Context(), call)
+		done <- err
+	}()
+	<-decided
+	for range 3 { // so that the other decides on a later state
+		w.CreateKey(w.Alice)
+	}
+	var once sync.Once
+	w.Break(servicetest.Faults{BeforePropose: func(*fsm.Txn) {
+		once.Do(func() {
+			close(may)
+			servicetest.Want(t, "tag", <-done, "")
+		})
+	}})
+	first.Must(t, kms.OpRotateKeyOnDemand, &kms.KeyRequest{KeyID: key})
+	call := servicetest.Call(w.Alice, kms.OpListResourceTags, &kms.KeyListRequest{KeyID: key})
+	call.Region = servicetest.SecondRegion
+	result, err := w.Service.Do(t.Context(), call)
+	servicetest.Want(t, "tags", err, "")
+	if tags := result.Answer.(*kms.ListResourceTagsAnswer).Tags; len(tags) != 1 {
+		t.Errorf("the tag is lost: %v", tags)
+	}
+}

@@ -1,0 +1,199 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockstep-kms/lockstep/audit/index"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// scripted is a trail in memory, in the order in which it was written. It stops early now and then.
+type scripted struct {
+	records []index.Hit
+	early   func() bool
+}
+
+func (s *scripted) Search(_ context.Context, q index.Query) (index.Page, error) {
+	var p index.Page
+	for i := len(s.records) - 1; i >= 0; i-- {
+		h := s.records[i]
+		if a := q.After; a != nil {
+			after := a.File != 0 && h.At.Offset < a.Offset || a.File == 0 && (h.At.Time < a.Time || a.With && h.At.Time == a.Time)
+			if !after {
+				continue
+			}
+		}
+		if n := len(p.Hits); n == q.Limit {
+			p.More = &p.Hits[n-1].At
+			return p, nil
+		}
+		if s.early() {
+			at := h.At
+			at.Offset++
+			p.More = &at
+			return p, nil
+		}
+		p.Hits = append(p.Hits, h)
+	}
+	return p, nil
+}
+
+// Paging through what several nodes have neither repeats nor skips, whatever the pages, whenever nodes stop early, and
+// although records are added meanwhile; and it is in order.
+func TestPagesOfEvents(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		stops := rapid.IntRange(0, 20).Draw(t, "stops")
+		var nodes []*gate.Gate
+		var trails []*scripted
+		written := 0
+		write := func(n int, at int64) {
+			s := trails[n]
+			if k := len(s.records); k > 0 {
+				at = max(at, s.records[k-1].At.Time) // time of a place never goes back
+			}
+			written++
+			s.records = append(s.records, index.Hit{Line: fmt.Appendf(nil, "%d", written), Time: at, At: index.Position{Time: at, File: 1, Offset: int64(10 * len(s.records))}})
+		}
+		for n := range rapid.IntRange(1, 4).Draw(t, "nodes") {
+			s := &scripted{early: func() bool {
+				stops--
+				return stops > 0 && rapid.IntRange(0, 3).Draw(t, "early") == 0
+			}}
+			trails = append(trails, s)
+			nodes = append(nodes, gate.New(gate.Config{NodeName: fmt.Sprintf("node-%d", n), Trail: s}, gate.NewTable()))
+			for range rapid.IntRange(0, 12).Draw(t, "records") {
+				write(n, rapid.Int64Range(1, 8).Draw(t, "time"))
+			}
+		}
+		first := written
+		seen := map[string]bool{}
+		var after *eventPlace
+		before := int64(1 << 60)
+		for pages := 0; ; pages++ {
+			if pages > 200 {
+				t.Fatal("the pages do not end")
+			}
+			limit := rapid.IntRange(1, 7).Draw(t, "limit")
+			hits, next, err := pageOf(nodes, after, limit)
+			if err != nil || len(hits) > limit {
+				t.Fatalf("%d records for %d, %v", len(hits), limit, err)
+			}
+			for _, h := range hits {
+				if seen[string(h.Line)] || h.At.Time > before {
+					t.Fatalf("%s of time %d after time %d; seen before: %v", h.Line, h.At.Time, before, seen[string(h.Line)])
+				}
+				seen[string(h.Line)], before = true, h.At.Time
+			}
+			if next == nil {
+				break
+			}
+			again, err := decodePlace(next.encode())
+			if err != nil {
+				t.Fatal(err)
+			}
+			after = again
+			if rapid.IntRange(0, 4).Draw(t, "meanwhile") == 0 {
+				write(rapid.IntRange(0, len(nodes)-1).Draw(t, "node"), rapid.Int64Range(1, 12).Draw(t, "time"))
+			}
+		}
+		for i := 1; i <= first; i++ {
+			if !seen[fmt.Sprint(i)] {
+				t.Fatalf("record %d was skipped", i)
+			}
+		}
+	})
+}
+
+func FuzzEventMarker(f *testing.F) {
+	f.Add(eventPlace{Node: "node-1", Position: index.Position{Time: 1, File: 2, Offset: 3}}.encode())
+	f.Add(strings.Repeat("x", 24))
+	f.Fuzz(func(t *testing.T, s string) {
+		p, err := decodePlace(s)
+		if err == nil && p.encode() != s {
+			t.Errorf("%q is read as %+v", s, p)
+		}
+	})
+}
+
+// pageOf is one page of what some nodes find.
+func pageOf(nodes []*gate.Gate, after *eventPlace, limit int) ([]index.Hit, *eventPlace, error) {
+	var found []eventsAnswer
+	for _, s := range nodes {
+		q := &eventsQuestion{Query: index.Query{Limit: limit}, After: after}
+		a, err := answerEvents(context.Background(), s.NodeName, s.Trail, q)
+		if err != nil {
+			return nil, nil, err
+		}
+		found = append(found, a)
+	}
+	hits, next := mergeEvents(found, limit, 1<<20)
+	return hits, next, nil
+}
+
+// busyTrail is searched until it is let go.
+type busyTrail struct {
+	let           chan struct{}
+	running, most atomic.Int32
+	bytes         atomic.Int64
+}
+
+func (b *busyTrail) Search(_ context.Context, q index.Query) (index.Page, error) {
+	now := b.running.Add(1)
+	defer b.running.Add(-1)
+	for most := b.most.Load(); now > most && !b.most.CompareAndSwap(most, now); most = b.most.Load() {
+	}
+	b.bytes.Store(int64(q.Bytes))
+	<-b.let
+	return index.Page{}, nil
+}
+
+// Of those whom members ask for, too, a few are answered at a time, and one account cannot take the turns of the others.
+func TestMembersAreAnsweredInTurn(t *testing.T) {
+	trail := &busyTrail{let: make(chan struct{})}
+	s, l := gate.New(gate.Config{NodeName: "node-0", Trail: trail}, gate.NewTable()), newLookups()
+	look := func(account string) error {
+		_, err := l.answerMember(context.Background(), s, nil, &eventsQuestion{Account: account})
+		return err
+	}
+	const beyond = 5
+	greedy, other := make(chan error, eventsAccount+beyond), make(chan error, 1)
+	for range eventsAccount + beyond {
+		go func() { greedy <- look("greedy") }()
+	}
+	patience := time.After(time.Minute)
+	for range beyond { // none of the others can be done
+		select {
+		case err := <-greedy:
+			if kms.CodeOf(err) != kms.CodeThrottled {
+				t.Errorf("beyond the share: %v", err)
+			}
+		case <-patience:
+			close(trail.let)
+			t.Fatal("an account got more than its share")
+		}
+	}
+	go func() { other <- look("other") }()
+	close(trail.let)
+	if err := <-other; err != nil {
+		t.Errorf("another account: %v", err)
+	}
+	for range eventsAccount {
+		if err := <-greedy; err != nil {
+			t.Errorf("within the share: %v", err)
+		}
+	}
+	if most := int(trail.most.Load()); most > eventsRunning() {
+		t.Errorf("%d looked up at a time, want %d at most", most, eventsRunning())
+	}
+	if got := trail.bytes.Load(); got != memberBytes {
+		t.Errorf("an answer has up to %d bytes, want %d", got, memberBytes)
+	}
+}

@@ -1,0 +1,83 @@
+package servicetest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"math/big"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// issuingCA is a certificate authority of a test.
+type IssuingCA struct {
+	Cert *x509.Certificate
+	key  *ecdsa.PrivateKey
+	now  time.Time
+}
+
+// NewIssuingCA returns a certificate authority that is valid at the given time.
+func NewIssuingCA(t *testing.T, now time.Time) *IssuingCA {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "authority"}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(24 * time.Hour),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	ca := &IssuingCA{key: key, now: now}
+	ca.Cert = ca.sign(t, template, template, key)
+	return ca
+}
+
+func (ca *IssuingCA) sign(t *testing.T, template, parent *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
+	t.Helper()
+	raw, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), ca.key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, err := x509.ParseCertificate(raw)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cert
+}
+
+// PEM returns the authority's certificate in PEM.
+func (ca *IssuingCA) PEM() string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}))
+}
+
+// client is a client's certificate, changed as asked.
+func (ca *IssuingCA) Client(t *testing.T, name string, change func(*x509.Certificate)) *x509.Certificate {
+	t.Helper()
+	template := &x509.Certificate{SerialNumber: big.NewInt(0xabc123), Subject: pkix.Name{CommonName: name, OrganizationalUnit: []string{"shop"}}, NotBefore: ca.now.Add(-time.Minute), NotAfter: ca.now.Add(time.Hour),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	if change != nil {
+		change(template)
+	}
+	return ca.sign(t, template, ca.Cert, ca.key)
+}
+
+// anchorTrust is a trust policy for a trust anchor of alice's, with further conditions.
+func AnchorTrust(anchor, further string) kms.PolicyDocument {
+	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["sts:AssumeRole","sts:TagSession"],"Principal":{"Service":"rolesanywhere.amazonaws.com"},"Condition":{"ArnEquals":{"aws:SourceArn":"arn:aws:rolesanywhere::` +
+		AliceID + `:trust-anchor/` + anchor + `"}` + further + `}}]}`)
+}
+
+// ByCertificate makes a call present a chain of client certificates, and name the account unless it is "".
+func ByCertificate(account string, chain ...*x509.Certificate) func(*gate.Call) {
+	return func(c *gate.Call) {
+		c.Auth.TLS = &tls.ConnectionState{PeerCertificates: chain}
+		if account != "" {
+			c.Auth.Header.Set("Lockstep-Account", account)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package servicetest
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/sha512"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// Encrypt encrypts a plaintext and returns the ciphertext.
+func (w *World) Encrypt(t *testing.T, who Credentials, key, plaintext string, context map[string]string) []byte {
+	t.Helper()
+	answer, err := w.Do(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte(plaintext), EncryptionContext: context})
+	Want(t, "encrypt", err, "")
+	return answer.(*kms.EncryptAnswer).CiphertextBlob
+}
+
+// uses tries whether somebody may encrypt with a key.
+func TryEncrypt(n *Node, who Credentials, key string) error {
+	_, err := n.Do(who, kms.OpEncrypt, &kms.EncryptRequest{KeyID: key, Plaintext: []byte("p")})
+	return err
+}
+
+// digestOf returns the digest that an algorithm takes instead of a message, nil where it takes none.
+func DigestOf(a kms.SigningAlgorithm, message []byte) []byte {
+	switch name := string(a); {
+	case a == kms.Ed25519SHA512, a == kms.MLDSASHAKE256:
+		return nil
+	case strings.HasSuffix(name, "256"):
+		d := sha256.Sum256(message)
+		return d[:]
+	case strings.HasSuffix(name, "384"):
+		d := sha512.Sum384(message)
+		return d[:]
+	}
+	d := sha512.Sum512(message)
+	return d[:]
+}
+
+// underNameOf returns a ciphertext with the id of another key in its header.
+func WithKeyID(t *testing.T, ciphertext []byte, key string) []byte {
+	t.Helper()
+	raw, err := kms.KeyIDBytes(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	moved := bytes.Clone(ciphertext)
+	copy(moved[2:], raw[:])
+	return moved
+}
+
+// verdict is one row of a decision table: an operation of alice and the code it ends with.
+//
+// It is an alias, so that go vet accepts rows without field names in other packages.
+type Verdict = struct {
+	Name    string
+	Op      *kms.Operation
+	Request any
+	Code    kms.Code
+	Message string // part of it
+}
+
+// Judge runs each row as a subtest, and checks the code and the message that Alice gets.
+func (w *World) Judge(t *testing.T, rows []Verdict) {
+	t.Helper()
+	for _, row := range rows {
+		t.Run(row.Op.Name+"/"+row.Name, func(t *testing.T) {
+			_, err := w.Do(w.Alice, row.Op, row.Request)
+			Want(t, row.Name, err, row.Code)
+			if err != nil && !strings.Contains(err.Error(), row.Message) {
+				t.Errorf("message %q, want %q in it", err, row.Message)
+			}
+		})
+	}
+}
+
+// FlipBit returns a copy of b in which one bit of the byte at the given index is flipped.
+func FlipBit(b []byte, at int) []byte {
+	c := bytes.Clone(b)
+	c[at] ^= 1
+	return c
+}
+
+// Decrypts fails the test unless Alice decrypts the ciphertext to the plaintext.
+func (w *World) Decrypts(t testing.TB, ciphertext []byte, plaintext string) {
+	t.Helper()
+	got := w.Must(t, w.Alice, kms.OpDecrypt, &kms.DecryptRequest{CiphertextBlob: ciphertext}).(*kms.DecryptAnswer).Plaintext
+	if string(got) != plaintext {
+		t.Fatalf("decrypted %q, want %q", got, plaintext)
+	}
+}

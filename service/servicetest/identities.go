@@ -1,0 +1,240 @@
+package servicetest
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/lockstep-kms/lockstep/auth"
+	"github.com/lockstep-kms/lockstep/auth/oidc/oidctest"
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/service/gate"
+)
+
+// IAMARN returns the ARN of an IAM resource, such as "user/carl".
+func IAMARN(account, resource string) string { return "arn:aws:iam::" + account + ":" + resource }
+
+// hire makes a user of alice's account with an access key and, unless it is "", an inline policy.
+func (w *World) NewUser(t testing.TB, name string, document kms.PolicyDocument) Credentials {
+	t.Helper()
+	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: name})
+	w.PutPolicy(t, "user/", name, document)
+	return w.NewAccessKey(t, name)
+}
+
+// put gives someone of alice's account an inline policy.
+func (w *World) PutPolicy(t testing.TB, noun, name string, document kms.PolicyDocument) {
+	t.Helper()
+	if document != "" {
+		w.Must(t, w.Alice, IdentityKindOf(noun).Put, &kms.PutInlinePolicyRequest{Name: name, PolicyName: "p", PolicyDocument: document})
+	}
+}
+
+// accessKey makes an access key of a user of alice's account.
+func (w *World) NewAccessKey(t testing.TB, name string) Credentials {
+	t.Helper()
+	a := w.Must(t, w.Alice, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name}).(*kms.AccessKeyAnswer)
+	return Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
+}
+
+// publish makes a managed policy of alice's account and returns its ARN.
+func (w *World) NewPolicy(t testing.TB, name string, document kms.PolicyDocument) string {
+	t.Helper()
+	return w.Must(t, w.Alice, kms.OpCreatePolicy, &kms.CreatePolicyRequest{Name: name, PolicyDocument: document}).(*kms.PolicyAnswer).Policy.ARN
+}
+
+// gather makes a group of alice's account with users and an inline policy.
+func (w *World) NewGroup(t testing.TB, name string, document kms.PolicyDocument, users ...string) {
+	t.Helper()
+	w.Must(t, w.Alice, kms.OpCreateGroup, &kms.CreateGroupRequest{Name: name})
+	w.PutPolicy(t, "group/", name, document)
+	for _, u := range users {
+		w.Must(t, w.Alice, kms.OpAddUserToGroup, &kms.GroupMemberRequest{Name: name, UserName: u})
+	}
+}
+
+// IdentityKindOf returns the element of IdentityKinds that has the noun, such as "user/".
+func IdentityKindOf(noun string) IdentityKind {
+	for _, k := range IdentityKinds {
+		if k.Noun == noun {
+			return k
+		}
+	}
+	panic("there is no " + noun)
+}
+
+// creating returns the request that makes one of a kin in alice's account.
+func (k IdentityKind) CreateRequest(name, path string) any {
+	switch q := k.made(&Subject{Identity: name, account: AliceID}).(type) {
+	case *kms.CreateUserRequest:
+		q.Path, q.Tags = path, nil
+		return q
+	case *kms.CreateGroupRequest:
+		q.Path = path
+		return q
+	case *kms.CreateRoleRequest:
+		q.Path = path
+		return q
+	default:
+		return q
+	}
+}
+
+// webTrust is a trust policy for the tokens of an issuer, by the condition on them; ISSUER in it is the issuer's name.
+func WebTrust(account, issuer, condition string) kms.PolicyDocument {
+	name := strings.TrimPrefix(issuer, "https://")
+	return kms.PolicyDocument(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity","Principal":{"Federated":"` +
+		IAMARN(account, "oidc-provider/"+name) + `"},"Condition":` + strings.ReplaceAll(condition, "ISSUER", name) + `}]}`)
+}
+
+// trustIssuer makes alice's account trust an issuer.
+func (w *World) TrustIssuer(t testing.TB, issuer *oidctest.Issuer) string {
+	t.Helper()
+	return w.Must(t, w.Alice, kms.OpCreateOIDCProvider, &kms.CreateOIDCProviderRequest{URL: issuer.URL(), ClientIDList: []string{"lockstep"}, CACertificate: issuer.CA()}).(*kms.OIDCProviderAnswer).Provider.ARN
+}
+
+// Login exchanges a web identity token for a session of one of Alice's roles.
+func (w *World) Login(n *Node, role, token string) (*kms.SessionAnswer, error) {
+	a, err := n.Do(Credentials{}, kms.OpAssumeRoleWithWebIdentity,
+		&kms.AssumeRoleWithWebIdentityRequest{RoleARN: IAMARN(AliceID, "role/"+role), RoleSessionName: "session", WebIdentityToken: kms.SensitiveString(token)})
+	if err != nil {
+		return nil, err
+	}
+	return a.(*kms.SessionAnswer), nil
+}
+
+// member makes a user with an access key in the account of owner and, unless it is "", an inline policy.
+func (w *World) NewUserOf(t testing.TB, owner Credentials, name string, document kms.PolicyDocument) Credentials {
+	t.Helper()
+	w.Must(t, owner, kms.OpCreateUser, &kms.CreateUserRequest{Name: name})
+	w.PutInline(t, owner, kms.OpPutUserPolicy, name, document)
+	a := w.Must(t, owner, kms.OpCreateAccessKey, &kms.IdentityRequest{Name: name}).(*kms.AccessKeyAnswer)
+	return Credentials{AccessKeyID: a.AccessKey.AccessKeyID, Secret: string(a.SecretAccessKey)}
+}
+
+// PutInline puts an inline policy with the given operation, unless the document is "".
+func (w *World) PutInline(t testing.TB, owner Credentials, op *kms.Operation, name string, document kms.PolicyDocument) {
+	t.Helper()
+	if document != "" {
+		w.Must(t, owner, op, &kms.PutInlinePolicyRequest{Name: name, PolicyName: "p", PolicyDocument: document})
+	}
+}
+
+// sessionOptions are those of a world in which sessions are valid: they are issued in log time.
+var SessionOptions = Options{Regions: TwoRegions.Regions, Now: func() time.Time { return time.UnixMilli(Epoch) }}
+
+// played makes a role in the account of owner, which everyone of the account may assume, and returns a session of it.
+func (w *World) NewSession(t testing.TB, owner Credentials, name string, document kms.PolicyDocument, limits ...kms.PolicyDocument) Caller {
+	t.Helper()
+	account := w.accountOf(owner)
+	w.Must(t, owner, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: Trusting(IAMARN(account, "root"))})
+	w.PutInline(t, owner, kms.OpPutRolePolicy, name, document)
+	actor := w.NewUserOf(t, owner, name+"-actor", Permit("sts:AssumeRole", "*"))
+	q := &kms.AssumeRoleRequest{RoleARN: IAMARN(account, "role/"+name), RoleSessionName: "session"}
+	for _, one := range limits {
+		q.Policy = one
+	}
+	a := w.Must(t, actor, kms.OpAssumeRole, q).(*kms.SessionAnswer)
+	return func(op *kms.Operation, request any) (any, error) {
+		call := Call(Credentials{}, op, request)
+		call.Auth.Header = http.Header{"Authorization": {"Bearer " + string(a.SessionToken)}}
+		result, err := w.Service.Do(context.Background(), call)
+		if err != nil {
+			return nil, err
+		}
+		return result.Answer, nil
+	}
+}
+
+// accountOf returns the account that an access key of the world belongs to.
+func (w *World) accountOf(who Credentials) string {
+	switch who {
+	case w.Alice:
+		return AliceID
+	case w.Bob:
+		return BobID
+	}
+	return Operator
+}
+
+// carl makes a user of alice's account who may do everything, and returns its access key.
+func (w *World) NewCarl(t testing.TB) Credentials {
+	t.Helper()
+	w.Must(t, w.Alice, kms.OpCreateUser, &kms.CreateUserRequest{Name: "carl"})
+	w.PutPolicy(t, "user/", "carl", AllowAll)
+	return w.NewAccessKey(t, "carl")
+}
+
+// SessionToken calls GetSessionToken.
+func (w *World) SessionToken(t testing.TB, who Credentials, seconds *int) *kms.SessionTokenAnswer {
+	t.Helper()
+	return w.Must(t, who, kms.OpGetSessionToken, &kms.GetSessionTokenRequest{DurationSeconds: seconds}).(*kms.SessionTokenAnswer)
+}
+
+// roleFor makes a role of alice's account with a trust policy and an inline policy, and returns its ARN.
+func (w *World) NewRole(t testing.TB, name string, trust, document kms.PolicyDocument) string {
+	t.Helper()
+	w.Must(t, w.Alice, kms.OpCreateRole, &kms.CreateRoleRequest{Name: name, AssumeRolePolicyDocument: trust, MaxSessionDuration: new(43200)})
+	w.PutPolicy(t, "role/", name, document)
+	return IAMARN(AliceID, "role/"+name)
+}
+
+// Assume calls AssumeRole, with a default session name if the request has none.
+func (w *World) Assume(t testing.TB, who Credentials, q *kms.AssumeRoleRequest) *kms.SessionAnswer {
+	t.Helper()
+	if q.RoleSessionName == "" {
+		q.RoleSessionName = "session"
+	}
+	return w.Must(t, who, kms.OpAssumeRole, q).(*kms.SessionAnswer)
+}
+
+// proven does a call with a proof of identity of its own.
+func DoWithProof(n *Node, proof func(*gate.Call), op *kms.Operation, request any) (any, error) {
+	call := Call(Credentials{}, op, request)
+	proof(call)
+	result, err := n.Service.Do(context.Background(), call)
+	if err != nil {
+		return nil, err
+	}
+	return result.Answer, nil
+}
+
+// Bearer makes a call present a bearer token.
+func Bearer[T ~string](token T) func(*gate.Call) {
+	return func(c *gate.Call) { c.Auth.Header.Set("Authorization", "Bearer "+string(token)) }
+}
+
+// signedBy signs the call as the AWS SDK for Go does.
+func SignedBy(t testing.TB, at time.Time, id, secret, token string) func(*gate.Call) {
+	return func(c *gate.Call) {
+		t.Helper()
+		const body = `{"x":1}`
+		q, err := http.NewRequest("POST", "https://kms.example/", strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.Header.Set("Content-Type", "application/x-amz-json-1.1")
+		sum := sha256.Sum256([]byte(body))
+		err = v4.NewSigner().SignHTTP(context.Background(), aws.Credentials{AccessKeyID: id, SecretAccessKey: secret, SessionToken: token}, q, hex.EncodeToString(sum[:]), "kms", FirstRegion, at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.Header.Set("Content-Length", fmt.Sprint(len(body)))
+		c.Auth = auth.Request{Method: q.Method, Host: q.URL.Host, RawPath: q.URL.EscapedPath(), Header: q.Header, BodySHA256: func() [32]byte { return sum },
+			Source: "192.0.2.1", Services: []string{"kms"}}
+	}
+}
+
+// whoAmI is what a session says it is.
+func WhoAmI(n *Node, s *kms.SessionAnswer) error {
+	_, err := DoWithProof(n, Bearer(s.SessionToken), kms.OpGetCallerIdentity, &kms.Empty{})
+	return err
+}

@@ -1,0 +1,407 @@
+package servicetest
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-kms/lockstep/kms"
+	"github.com/lockstep-kms/lockstep/kms/ceremony"
+)
+
+// topic is what a right request of an operation is about.
+type Subject struct {
+	ID, Name                   string // of the key: name is how the request spells it
+	Alias                      string // of the key
+	Ciphertext, Signature, MAC []byte // of message
+	public                     []byte // another's, of the key's curve
+	Token, Wrapped             []byte // of an import
+	GrantID, grantToken        string
+
+	account   string // of who makes it
+	Identity  string // what is made beside the key is called
+	accessKey string // of the user of that name
+	webToken  string
+
+	share kms.SensitiveString // of the cluster
+}
+
+// right is how a right request of an operation is made.
+type ValidRequest struct {
+	key     *kms.CreateKeyRequest // that the operation acts on; nil: a symmetric one
+	prepare func(t *testing.T, w *World, who Credentials, s *Subject)
+	Request func(s *Subject) any
+}
+
+// Keys of every kind, none of RSA: making one takes long.
+var (
+	SymmetricKey = &kms.CreateKeyRequest{}
+	SigningKey   = &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.SignVerify}
+	AgreementKey = &kms.CreateKeyRequest{KeySpec: kms.ECCNISTP256, KeyUsage: kms.KeyAgreement}
+	MACKey       = &kms.CreateKeyRequest{KeySpec: kms.HMAC256, KeyUsage: kms.GenerateVerifyMac}
+	KEMKey       = &kms.CreateKeyRequest{KeySpec: kms.MLKEM768, KeyUsage: kms.EncapsulateDecapsulate}
+	ExternalKey  = &kms.CreateKeyRequest{Origin: kms.OriginExternal}
+	RegionalKey  = &kms.CreateKeyRequest{MultiRegion: true}
+)
+
+// SignRequest returns a request that signs Message with the subject's key.
+func SignRequest(s *Subject) any {
+	return &kms.SignRequest{KeyID: s.Name, Message: []byte(Message), SigningAlgorithm: kms.ECDSASHA256}
+}
+
+// MACRequest returns a request for the MAC of Message under the subject's key.
+func MACRequest(s *Subject) any {
+	return &kms.GenerateMacRequest{KeyID: s.Name, Message: []byte(Message), MacAlgorithm: kms.HMACSHA256}
+}
+
+func encapsulateRequest(s *Subject) any {
+	return &kms.EncapsulateRequest{KeyID: s.Name, EncapsulationAlgorithm: kms.MLKEM}
+}
+
+// ParametersRequest returns a request for the parameters of an import into the subject's key.
+func ParametersRequest(s *Subject) any {
+	return &kms.GetParametersForImportRequest{KeyID: s.Name, WrappingAlgorithm: kms.WrapRSAESOAEPSHA256, WrappingKeySpec: kms.RSA2048}
+}
+
+// KeyRequest returns a request that only names the subject's key.
+func KeyRequest(s *Subject) any { return &kms.KeyRequest{KeyID: s.Name} }
+
+// rights has every operation of the table.
+var ValidRequests = merge(keyRights, IdentityRequests())
+
+func merge(a, b map[*kms.Operation]ValidRequest) map[*kms.Operation]ValidRequest {
+	maps.Copy(b, a)
+	return b
+}
+
+var keyRights = map[*kms.Operation]ValidRequest{
+	kms.OpCreateKey: {Request: func(*Subject) any {
+		return &kms.CreateKeyRequest{Description: "d", Tags: map[string]string{"k": "v"}}
+	}},
+	kms.OpListKeys:             {Request: func(*Subject) any { return &kms.ListRequest{} }},
+	kms.OpDescribeKey:          {Request: func(s *Subject) any { return &kms.DescribeKeyRequest{KeyID: s.Name} }},
+	kms.OpGetKeyLastUsage:      {Request: KeyRequest},
+	kms.OpGetKeyPolicy:         {Request: KeyRequest},
+	kms.OpListKeyPolicies:      {Request: func(s *Subject) any { return &kms.KeyListRequest{KeyID: s.Name} }},
+	kms.OpListResourceTags:     {Request: func(s *Subject) any { return &kms.KeyListRequest{KeyID: s.Name} }},
+	kms.OpGetKeyRotationStatus: {Request: KeyRequest},
+	kms.OpListKeyRotations:     {Request: func(s *Subject) any { return &kms.ListKeyRotationsRequest{KeyID: s.Name} }},
+	kms.OpListGrants:           {Request: func(s *Subject) any { return &kms.ListGrantsRequest{KeyID: s.Name} }},
+
+	kms.OpEnableKey:  {Request: KeyRequest},
+	kms.OpDisableKey: {Request: KeyRequest},
+	kms.OpScheduleKeyDeletion: {Request: func(s *Subject) any {
+		return &kms.ScheduleKeyDeletionRequest{KeyID: s.Name, PendingWindowInDays: new(7)}
+	}},
+	kms.OpCancelKeyDeletion:    {prepare: pendingDeletion, Request: KeyRequest},
+	kms.OpUpdateKeyDescription: {Request: func(s *Subject) any { return &kms.UpdateKeyDescriptionRequest{KeyID: s.Name, Description: "new"} }},
+	kms.OpPutKeyPolicy: {Request: func(s *Subject) any {
+		return &kms.PutKeyPolicyRequest{KeyID: s.Name, Policy: DefaultPolicy(Operator)}
+	}},
+	kms.OpTagResource: {Request: func(s *Subject) any {
+		return &kms.TagResourceRequest{KeyID: s.Name, Tags: map[string]string{"a": "b"}}
+	}},
+	kms.OpUntagResource: {Request: func(s *Subject) any { return &kms.UntagResourceRequest{KeyID: s.Name, TagKeys: []string{"a"}} }},
+
+	kms.OpEnableKeyRotation:  {Request: func(s *Subject) any { return &kms.EnableKeyRotationRequest{KeyID: s.Name} }},
+	kms.OpDisableKeyRotation: {Request: KeyRequest},
+	kms.OpRotateKeyOnDemand:  {Request: KeyRequest},
+
+	kms.OpGetParametersForImport: {key: ExternalKey, Request: ParametersRequest},
+	kms.OpImportKeyMaterial: {key: ExternalKey, prepare: PrepareImport, Request: func(s *Subject) any {
+		return &kms.ImportKeyMaterialRequest{KeyID: s.Name, ImportToken: s.Token, EncryptedKeyMaterial: s.Wrapped, ExpirationModel: kms.MaterialDoesNotExpire}
+	}},
+	kms.OpDeleteImportedKeyMaterial: {key: ExternalKey, Request: func(s *Subject) any { return &kms.DeleteImportedKeyMaterialRequest{KeyID: s.Name} }},
+	kms.OpReplicateKey: {key: RegionalKey, Request: func(s *Subject) any {
+		return &kms.ReplicateKeyRequest{KeyID: s.Name, ReplicaRegion: SecondRegion}
+	}},
+	kms.OpUpdatePrimaryRegion: {key: RegionalKey, prepare: PrepareReplica, Request: func(s *Subject) any {
+		return &kms.UpdatePrimaryRegionRequest{KeyID: s.Name, PrimaryRegion: SecondRegion}
+	}},
+
+	kms.OpCreateGrant:  {Request: func(s *Subject) any { return GrantRequest(s.Name) }},
+	kms.OpRevokeGrant:  {prepare: PrepareGrant, Request: func(s *Subject) any { return &kms.RevokeGrantRequest{KeyID: s.Name, GrantID: s.GrantID} }},
+	kms.OpRetireGrant:  {prepare: PrepareGrant, Request: func(s *Subject) any { return &kms.RetireGrantRequest{KeyID: s.Name, GrantID: s.GrantID} }},
+	kms.OpGetResources: {Request: func(*Subject) any { return &kms.GetResourcesRequest{} }},
+	kms.OpSearchKeys:   {Request: func(*Subject) any { return &kms.SearchKeysRequest{} }},
+	kms.OpListRetirableGrants: {Request: func(*Subject) any {
+		return &kms.ListRetirableGrantsRequest{RetiringPrincipal: "arn:aws:iam::" + AliceID + ":root"}
+	}},
+
+	kms.OpEncrypt: {Request: func(s *Subject) any { return &kms.EncryptRequest{KeyID: s.Name, Plaintext: []byte(Message)} }},
+	kms.OpDecrypt: {prepare: encrypted, Request: func(s *Subject) any { return &kms.DecryptRequest{CiphertextBlob: s.Ciphertext} }},
+	kms.OpReEncrypt: {prepare: encrypted, Request: func(s *Subject) any {
+		return &kms.ReEncryptRequest{KeyID: s.Name, CiphertextBlob: s.Ciphertext}
+	}},
+	kms.OpGenerateDataKey: {Request: func(s *Subject) any {
+		return &kms.GenerateDataKeyRequest{KeyID: s.Name, KeySpec: kms.DataKeyAES256}
+	}},
+	kms.OpGenerateDataKeyWithoutPlaintext: {Request: func(s *Subject) any {
+		return &kms.GenerateDataKeyRequest{KeyID: s.Name, NumberOfBytes: new(24)}
+	}},
+	kms.OpGenerateDataKeyPair: {Request: func(s *Subject) any {
+		return &kms.GenerateDataKeyPairRequest{KeyID: s.Name, KeyPairSpec: kms.ECCNISTP256}
+	}},
+	kms.OpGenerateDataKeyPairWithoutPlaintext: {Request: func(s *Subject) any {
+		return &kms.GenerateDataKeyPairRequest{KeyID: s.Name, KeyPairSpec: kms.ECCNISTP384}
+	}},
+	kms.OpSign: {key: SigningKey, Request: SignRequest},
+	kms.OpVerify: {key: SigningKey, prepare: signed, Request: func(s *Subject) any {
+		return &kms.VerifyRequest{KeyID: s.Name, Message: []byte(Message), Signature: s.Signature, SigningAlgorithm: kms.ECDSASHA256}
+	}},
+	kms.OpGenerateMac: {key: MACKey, Request: MACRequest},
+	kms.OpVerifyMac: {key: MACKey, prepare: maced, Request: func(s *Subject) any {
+		return &kms.VerifyMacRequest{KeyID: s.Name, Message: []byte(Message), Mac: s.MAC, MacAlgorithm: kms.HMACSHA256}
+	}},
+	kms.OpGetPublicKey: {key: SigningKey, Request: func(s *Subject) any { return &kms.GetPublicKeyRequest{KeyID: s.Name} }},
+	kms.OpDeriveSharedSecret: {key: AgreementKey, prepare: withPublic, Request: func(s *Subject) any {
+		return &kms.DeriveSharedSecretRequest{KeyID: s.Name, PublicKey: s.public, KeyAgreementAlgorithm: kms.ECDH}
+	}},
+	kms.OpEncapsulate: {key: KEMKey, Request: encapsulateRequest},
+	kms.OpDecapsulate: {key: KEMKey, prepare: encapsulated, Request: func(s *Subject) any {
+		return &kms.DecapsulateRequest{KeyID: s.Name, SharedSecretCiphertextBlob: s.Ciphertext, EncapsulationAlgorithm: kms.MLKEM}
+	}},
+	kms.OpGenerateRandom: {Request: func(*Subject) any { return &kms.GenerateRandomRequest{NumberOfBytes: new(16)} }},
+
+	kms.OpCreateAlias: {Request: func(s *Subject) any { return &kms.CreateAliasRequest{AliasName: "alias/new", TargetKeyID: s.Name} }},
+	kms.OpUpdateAlias: {Request: func(s *Subject) any { return &kms.UpdateAliasRequest{AliasName: s.Alias, TargetKeyID: s.Name} }},
+	kms.OpDeleteAlias: {Request: func(s *Subject) any { return &kms.DeleteAliasRequest{AliasName: s.Alias} }},
+	kms.OpListAliases: {Request: func(s *Subject) any { return &kms.ListAliasesRequest{KeyID: s.Name} }},
+
+	kms.OpPutSecret:              {prepare: atNewestLevel, Request: putSecret},
+	kms.OpGetSecret:              {prepare: withSecret, Request: func(s *Subject) any { return &kms.GetSecretRequest{Name: "kv/" + s.Identity} }},
+	kms.OpListSecrets:            {prepare: withSecret, Request: func(s *Subject) any { return &kms.ListSecretsRequest{KeyID: s.Name} }},
+	kms.OpUpdateSecret:           {prepare: withSecret, Request: func(s *Subject) any { return &kms.UpdateSecretRequest{Name: "kv/" + s.Identity, MaxVersions: new(3)} }},
+	kms.OpDescribeSecret:         {prepare: withSecret, Request: bySecret},
+	kms.OpDestroySecret:          {prepare: withSecret, Request: bySecret},
+	kms.OpDeleteSecretVersions:   {prepare: withSecret, Request: byVersion},
+	kms.OpUndeleteSecretVersions: {prepare: withSecret, Request: byVersion},
+	kms.OpDestroySecretVersions:  {prepare: withSecret, Request: byVersion},
+
+	kms.OpCreateCustomKeyStore:     {Request: func(*Subject) any { return CreateStoreRequest() }},
+	kms.OpUpdateCustomKeyStore:     {Request: func(*Subject) any { return UpdateStoreRequest() }},
+	kms.OpDeleteCustomKeyStore:     {Request: func(*Subject) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
+	kms.OpConnectCustomKeyStore:    {Request: func(*Subject) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
+	kms.OpDisconnectCustomKeyStore: {Request: func(*Subject) any { return &kms.CustomKeyStoreRequest{CustomKeyStoreID: "cks-1"} }},
+	kms.OpDescribeCustomKeyStores:  {Request: func(*Subject) any { return &kms.DescribeCustomKeyStoresRequest{} }},
+
+	kms.OpGetCallerIdentity: {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpCreateAccount:     {Request: func(*Subject) any { return &kms.CreateAccountRequest{AccountID: "333333333333", Name: "n"} }},
+	kms.OpListAccounts:      {Request: func(*Subject) any { return &kms.ListRequest{} }},
+	kms.OpDisableAccount:    {Request: func(*Subject) any { return &kms.AccountRequest{AccountID: BobID} }},
+	kms.OpGetSetting:        {Request: func(*Subject) any { return &kms.SettingRequest{Name: kms.SettingRevocationBound} }},
+	kms.OpPutSetting: {Request: func(*Subject) any {
+		return &kms.PutSettingRequest{Name: kms.SettingRevocationBound, Value: "30s"}
+	}},
+	kms.OpLookupEvents:       {Request: func(s *Subject) any { return &kms.LookupEventsRequest{KeyID: s.Name} }},
+	kms.OpGetAuditCheckpoint: {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpReadMembers:        {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpAllowMember:        {Request: func(*Subject) any { return &kms.AllowMemberRequest{Name: "node-9"} }},
+	kms.OpRemoveMember:       {Request: func(*Subject) any { return &kms.RemoveMemberRequest{Name: "node-9"} }},
+	kms.OpPromoteMember:      {prepare: atNewestLevel, Request: func(*Subject) any { return &kms.MemberRequest{Name: "node-9"} }},
+	kms.OpDemoteMember:       {prepare: atNewestLevel, Request: func(*Subject) any { return &kms.MemberRequest{Name: "node-9"} }},
+	kms.OpTransferLeadership: {prepare: atNewestLevel, Request: func(*Subject) any { return &kms.TransferLeadershipRequest{Name: "node-9"} }},
+	kms.OpGetLevel:           {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpTakeLevel:          {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpHoldLevel:          {Request: func(*Subject) any { return &kms.HoldLevelRequest{} }},
+	kms.OpRekey: {Request: func(*Subject) any {
+		return &ceremony.RekeyRequest{Shares: 5, Threshold: 3, KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+	}},
+	kms.OpRekeyStatus:       {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpDestructionStatus: {Request: func(*Subject) any { return &ceremony.DestructionStatusRequest{} }},
+	kms.OpGetClusterStatus:  {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpRekeyProve: {Request: func(*Subject) any {
+		return &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+	}},
+	kms.OpRekeyFinish: {Request: func(*Subject) any {
+		return &ceremony.KeySharesRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+	}},
+	kms.OpGetAutoUnseal: {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpAddAutoUnseal: {Request: func(*Subject) any {
+		return &ceremony.AddAutoUnsealRequest{KeyShares: []kms.SensitiveString{"lockstep1qqq"}}
+	}},
+	kms.OpResetKeyPolicy: {
+		prepare: func(_ *testing.T, w *World, _ Credentials, s *Subject) { s.share = w.KeyShare() },
+		Request: func(s *Subject) any {
+			share := cmp.Or(s.share, "lockstep1qqq")
+			return &kms.ResetKeyPolicyRequest{KeyID: s.Alias, KeyShares: []kms.SensitiveString{share}}
+		}},
+	kms.OpListLockedKeys:   {Request: func(*Subject) any { return &kms.ListLockedKeysRequest{} }},
+	kms.OpRemoveAutoUnseal: {Request: func(*Subject) any { return &ceremony.RemoveAutoUnsealRequest{Name: "file:a"} }},
+	kms.OpRekeyCancel:      {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpSaveSnapshot:     {Request: func(*Subject) any { return &ceremony.SaveSnapshotRequest{} }},
+	kms.OpMergeSnapshot: {Request: func(*Subject) any {
+		return &ceremony.MergeSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"),
+			KeyShares: []kms.SensitiveString{"share"}}
+	}},
+	kms.OpStageSnapshot: {Request: func(*Subject) any {
+		return &ceremony.StageSnapshotRequest{Stage: strings.Repeat("0a", 16), Data: []byte("state")}
+	}},
+	kms.OpRestoreSnapshot: {Request: func(*Subject) any {
+		return &ceremony.RestoreSnapshotRequest{Stage: strings.Repeat("0a", 16), Parts: 1, Proof: []byte("proof"), KeyShares: []kms.SensitiveString{"share"}}
+	}},
+	kms.OpRelease:         {Request: func(*Subject) any { return &ceremony.ReleaseRequest{Destroy: true} }},
+	kms.OpReleaseRestored: {Request: func(*Subject) any { return &kms.Empty{} }},
+	kms.OpSeal:            {Request: func(*Subject) any { return &kms.SealRequest{} }},
+}
+
+// unserved are the operations that refuse whoever may call them.
+var Unserved = []*kms.Operation{kms.OpCreateCustomKeyStore, kms.OpUpdateCustomKeyStore, kms.OpDeleteCustomKeyStore,
+	kms.OpConnectCustomKeyStore, kms.OpDisconnectCustomKeyStore}
+
+// verdictOn is how a right request of an operation ends.
+func ExpectedCode(op *kms.Operation) kms.Code {
+	switch {
+	case slices.Contains(Unserved, op):
+		return kms.CodeUnsupported
+	case op == kms.OpRekey, op == kms.OpAddAutoUnseal: // the worlds of these tests begin at the first level
+		return kms.CodeLevelNotTaken
+	case op == kms.OpRekeyProve, op == kms.OpRekeyFinish, op == kms.OpRekeyCancel, op == kms.OpRemoveAutoUnseal: // of one that is not there
+		return kms.CodeNotFound
+	}
+	return ""
+}
+
+// requests returns a request of every operation that is right for the owner of key and alias, as far as one
+// key can be of the right kind for all.
+func Requests(key, alias string, ciphertext []byte) map[*kms.Operation]any {
+	all := map[*kms.Operation]any{}
+	for op, r := range ValidRequests {
+		all[op] = r.Request(&Subject{Name: key, Alias: alias, account: AliceID, Identity: "n", accessKey: "AKIAAAAAAAAAAAAAAAAA", webToken: "a.b.c", Ciphertext: ciphertext, Signature: []byte("s"), MAC: []byte("m"), public: []byte("p"),
+			Token: []byte("t"), Wrapped: []byte("w"), GrantID: "g"})
+	}
+	return all
+}
+
+// NoValidRequest is the format of the failure for an operation that ValidRequests lacks.
+const NoValidRequest = "the tests have no request of %s: give it a row in servicetest.ValidRequests"
+
+// topic makes a key of the right kind for an operation, with an alias and what else its request needs.
+func (w *World) NewSubject(t *testing.T, who Credentials, op *kms.Operation, alias string) *Subject {
+	t.Helper()
+	r, ok := ValidRequests[op]
+	if !ok {
+		t.Fatalf(NoValidRequest, op.Name)
+	}
+	q := r.key
+	if q == nil {
+		q = SymmetricKey
+	}
+	s := &Subject{Alias: alias, account: w.accountOf(who), Identity: strings.NewReplacer("alias/", "", "/", "-").Replace(alias)}
+	s.ID = w.NewKey(t, who, q).KeyID
+	s.Name = s.ID
+	w.Must(t, who, kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: alias, TargetKeyID: s.ID})
+	if r.prepare != nil {
+		r.prepare(t, w, who, s)
+	}
+	return s
+}
+
+// GrantRequest returns a request that lets Bob's account describe the key.
+func GrantRequest(key string) *kms.CreateGrantRequest {
+	return &kms.CreateGrantRequest{KeyID: key, GranteePrincipal: "arn:aws:iam::" + BobID + ":root", RetiringPrincipal: "arn:aws:iam::" + AliceID + ":root",
+		Operations: []kms.GrantOperation{"DescribeKey"}}
+}
+
+func pendingDeletion(t *testing.T, w *World, who Credentials, s *Subject) {
+	w.Must(t, who, kms.OpScheduleKeyDeletion, &kms.ScheduleKeyDeletionRequest{KeyID: s.ID})
+}
+
+// PrepareReplica replicates the subject's key into the second region.
+func PrepareReplica(t *testing.T, w *World, who Credentials, s *Subject) {
+	w.Must(t, who, kms.OpReplicateKey, &kms.ReplicateKeyRequest{KeyID: s.ID, ReplicaRegion: SecondRegion})
+}
+
+// PrepareGrant creates a grant on the subject's key, and stores its id and token in the subject.
+func PrepareGrant(t *testing.T, w *World, who Credentials, s *Subject) {
+	a := w.Must(t, who, kms.OpCreateGrant, GrantRequest(s.ID)).(*kms.CreateGrantAnswer)
+	s.GrantID, s.grantToken = a.GrantID, a.GrantToken
+}
+
+func encrypted(t *testing.T, w *World, who Credentials, s *Subject) {
+	s.Ciphertext = w.Encrypt(t, who, s.ID, Message, nil)
+}
+
+func signed(t *testing.T, w *World, who Credentials, s *Subject) {
+	s.Signature = w.Must(t, who, kms.OpSign, SignRequest(s)).(*kms.SignAnswer).Signature
+}
+
+func maced(t *testing.T, w *World, who Credentials, s *Subject) {
+	s.MAC = w.Must(t, who, kms.OpGenerateMac, MACRequest(s)).(*kms.GenerateMacAnswer).Mac
+}
+
+func encapsulated(t *testing.T, w *World, who Credentials, s *Subject) {
+	s.Ciphertext = w.Must(t, who, kms.OpEncapsulate, encapsulateRequest(s)).(*kms.EncapsulateAnswer).SharedSecretCiphertextBlob
+}
+
+func withPublic(t *testing.T, w *World, who Credentials, s *Subject) {
+	other := w.NewKey(t, who, AgreementKey).KeyID
+	s.public = w.Must(t, who, kms.OpGetPublicKey, &kms.GetPublicKeyRequest{KeyID: other}).(*kms.GetPublicKeyAnswer).PublicKey
+}
+
+// wrap gets a token and encrypts random symmetric material for it.
+func PrepareImport(t *testing.T, w *World, who Credentials, s *Subject) {
+	p := w.Must(t, who, kms.OpGetParametersForImport, ParametersRequest(s)).(*kms.GetParametersForImportAnswer)
+	public, err := x509.ParsePKIXPublicKey(p.PublicKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	material := make([]byte, 32)
+	rand.Read(material)
+	s.Token = p.ImportToken
+	s.Wrapped, err = rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), material, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func putSecret(s *Subject) any {
+	return &kms.PutSecretRequest{Name: "kv/" + s.Identity, KeyID: s.Name, Value: []byte(`{"a":"` + Message + `"}`)}
+}
+
+func bySecret(s *Subject) any { return &kms.SecretRequest{Name: "kv/" + s.Identity} }
+
+func byVersion(s *Subject) any {
+	return &kms.SecretVersionsRequest{Name: "kv/" + s.Identity, Versions: []int{1}}
+}
+
+func withSecret(t *testing.T, w *World, who Credentials, s *Subject) {
+	atNewestLevel(t, w, who, s)
+	w.Must(t, who, kms.OpPutSecret, putSecret(s))
+}
+
+// The secrets of a right request.
+const (
+	HSMPassword  = "kmsPswd-of-hsm"
+	XKSAccessKey = "ABCDEFGHIJKLMNOPQRST234567"
+	XKSSecret    = "0123456789abcdefghijklmnopqrstuvwxyzABCDEF+/="
+)
+
+// createStore returns a request in which every member is given, and right by itself.
+func CreateStoreRequest() *kms.CreateCustomKeyStoreRequest {
+	return &kms.CreateCustomKeyStoreRequest{
+		CustomKeyStoreName: "näme", CustomKeyStoreType: "EXTERNAL_KEY_STORE",
+		CloudHsmClusterID: "cluster-a23b4cdefgh", TrustAnchorCertificate: "-----BEGIN CERTIFICATE-----", KeyStorePassword: HSMPassword,
+		XksProxyUriEndpoint: "https://xks.example", XksProxyUriPath: "/pre/fix/kms/xks/v1", XksProxyConnectivity: "VPC_ENDPOINT_SERVICE",
+		XksProxyVpcEndpointServiceName: "com.amazonaws.vpce.us-east-1.vpce-svc-0e0f", XksProxyVpcEndpointServiceOwner: "111122223333",
+		XksProxyAuthenticationCredential: &kms.XksProxyAuthenticationCredential{AccessKeyID: XKSAccessKey, RawSecretAccessKey: XKSSecret},
+	}
+}
+
+// updateStore returns the same of a change.
+func UpdateStoreRequest() *kms.UpdateCustomKeyStoreRequest {
+	q := CreateStoreRequest()
+	return &kms.UpdateCustomKeyStoreRequest{
+		CustomKeyStoreID: "cks-1", NewCustomKeyStoreName: q.CustomKeyStoreName,
+		CloudHsmClusterID: q.CloudHsmClusterID, KeyStorePassword: q.KeyStorePassword,
+		XksProxyUriEndpoint: q.XksProxyUriEndpoint, XksProxyUriPath: q.XksProxyUriPath, XksProxyConnectivity: q.XksProxyConnectivity,
+		XksProxyVpcEndpointServiceName: q.XksProxyVpcEndpointServiceName, XksProxyVpcEndpointServiceOwner: q.XksProxyVpcEndpointServiceOwner,
+		XksProxyAuthenticationCredential: q.XksProxyAuthenticationCredential,
+	}
+}

@@ -1,0 +1,161 @@
+package servicetest
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lockstep-kms/lockstep/fsm"
+	"github.com/lockstep-kms/lockstep/kms"
+)
+
+// want fails unless err has the code; "" means success.
+func Want(t *testing.T, what string, err error, code kms.Code) {
+	t.Helper()
+	if got := kms.CodeOf(err); got != code {
+		t.Fatalf("%s: %q (%v), want %q", what, got, err, code)
+	}
+}
+
+// world is a cluster of one node with two tenants.
+type World struct {
+	*Cluster
+	*Node
+	Alice, Bob Credentials
+}
+
+// The accounts of the two tenants.
+const (
+	AliceID = "111111111111"
+	BobID   = "222222222222"
+)
+
+// NewWorld starts a cluster with one node, and creates the accounts of Alice and Bob.
+func NewWorld(t testing.TB, o Options) *World {
+	t.Helper()
+	c := New(t)
+	n := c.Node(o)
+	return &World{c, n, n.CreateAccount(AliceID), n.CreateAccount(BobID)}
+}
+
+// shows reports whether a text shows a secret in an encoding that somebody could have used.
+func Shows(text []byte, secret string) bool {
+	if len(secret) < 8 {
+		return false // would be found by chance
+	}
+	forms := []string{secret, hex.EncodeToString([]byte(secret)), strings.ToUpper(hex.EncodeToString([]byte(secret)))}
+	for _, e := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
+		for shift := range 3 { // wherever it stands in what was encoded
+			whole := e.EncodeToString(append(make([]byte, shift), secret...))
+			whole = whole[:len(whole)-len(whole)%4]
+			if shift > 0 {
+				whole = whole[4:]
+			}
+			forms = append(forms, whole)
+		}
+	}
+	for _, form := range forms {
+		if len(form) >= 8 && bytes.Contains(text, []byte(form)) {
+			return true
+		}
+	}
+	return false
+}
+
+// The regions that tests use, and the plaintext that they encrypt and sign.
+const (
+	FirstRegion, SecondRegion = "us-east-1", "eu-west-1"
+	Message                   = "secret plaintext"
+)
+
+// TwoRegions are the options of a node that serves both regions.
+var TwoRegions = Options{Regions: []string{FirstRegion, SecondRegion}}
+
+// atNewestLevel is for operations that wait for a level.
+func atNewestLevel(_ *testing.T, w *World, _ Credentials, _ *Subject) {
+	for w.State().Level() < fsm.NewestLevel {
+		w.TakeLevel()
+	}
+}
+
+// must calls an operation that has to succeed.
+func (w *World) Must(t testing.TB, who Credentials, op *kms.Operation, request any) any {
+	t.Helper()
+	answer, err := w.Do(who, op, request)
+	if err != nil {
+		t.Fatalf("%s: %v", op.Name, err)
+	}
+	return answer
+}
+
+// make creates a key.
+func (w *World) NewKey(t testing.TB, who Credentials, q *kms.CreateKeyRequest) kms.KeyMetadata {
+	t.Helper()
+	return w.Must(t, who, kms.OpCreateKey, q).(*kms.KeyAnswer).Key
+}
+
+// pair is two nodes of a cluster: what one makes the other uses.
+type Pair struct {
+	*World
+	Second *Node
+}
+
+// NewPair returns a world with a second node. Both nodes serve two regions.
+func NewPair(t *testing.T) *Pair {
+	t.Helper()
+	w := NewWorld(t, TwoRegions)
+	return &Pair{w, w.Cluster.Node(TwoRegions)}
+}
+
+// on calls an operation of alice on the second node.
+func (p *Pair) On(t testing.TB, op *kms.Operation, request any) any {
+	t.Helper()
+	answer, err := p.Second.Do(p.Alice, op, request)
+	if err != nil {
+		t.Fatalf("%s on the second node: %v", op.Name, err)
+	}
+	return answer
+}
+
+// The ARNs of the tenants' roots.
+const (
+	AliceRoot = "arn:aws:iam::" + AliceID + ":root"
+	BobRoot   = "arn:aws:iam::" + BobID + ":root"
+)
+
+// AliceScope is Alice's account in the first region.
+var AliceScope = kms.Scope{Account: AliceID, Region: "us-east-1"}
+
+// NewestWorld returns a world at the newest level, and Alice as a caller in the first region.
+func NewestWorld(t *testing.T, o Options) (*World, Caller) {
+	w := NewWorld(t, o)
+	atNewestLevel(t, w, w.Alice, nil)
+	return w, w.In(FirstRegion)
+}
+
+// clock is a node's clock that a test moves. It begins at log time.
+type Clock struct{ Millis atomic.Int64 }
+
+// NewClock returns a clock that stands at Epoch.
+func NewClock() *Clock {
+	c := new(Clock)
+	c.Millis.Store(Epoch)
+	return c
+}
+
+// Now returns the clock's time.
+func (c *Clock) Now() time.Time { return time.UnixMilli(c.Millis.Load()) }
+
+// Advance moves the clock by d.
+func (c *Clock) Advance(d time.Duration) { c.Millis.Add(d.Milliseconds()) }
+
+// Main runs the tests of a package with fewer garbage collections, because they make much garbage beside a small heap.
+func Main(m *testing.M) {
+	debug.SetGCPercent(800)
+	m.Run()
+}
