@@ -89,7 +89,7 @@ func run(ctx context.Context, dir string, o options) error {
 		return err
 	}
 	root := cluster.Root()
-	return compare(ctx, o, s, []target{
+	targets := []target{
 		{name: "echo", url: "http://" + address + "/v1/keys/k/echo", pid: floor.PID()},
 		{name: minimal, url: "http://" + address + "/v1/keys/k/encrypt", pid: floor.PID()},
 		{name: "lockstep", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt", pid: s.follower.PID, credential: &root},
@@ -100,7 +100,36 @@ func run(ctx context.Context, dir string, o options) error {
 		{name: "contexts", url: s.follower.URL + "/v1/keys/" + s.key + "/encrypt-batch", pid: s.follower.PID, credential: &root, body: batchOf(100)},
 		{name: "decrypts", url: s.follower.URL + "/v1/decrypt-batch", pid: s.follower.PID, credential: &root, body: s.decrypts},
 		{name: "data keys", url: s.follower.URL + "/v1/keys/" + s.key + "/generate-data-key-batch", pid: s.follower.PID, credential: &root, body: dataKeys},
-	}, func(t target) (measurement, error) { return load(ctx, dir, o, t) })
+	}
+	if o.envFile == "" {
+		plain, t, err := variant(ctx, dir, "no lean", o.basePort+10, launch.LeanHTTP+"=false")
+		if err != nil {
+			return err
+		}
+		defer plain.Close()
+		targets = append(targets, t)
+	}
+	return compare(ctx, o, s, targets, func(t target) (measurement, error) { return load(ctx, dir, o, t) })
+}
+
+// variant starts another cluster, whose nodes have one more variable, and returns it with its REST encryption.
+func variant(ctx context.Context, dir, name string, basePort int, variable string) (*lab.Cluster, target, error) {
+	home := filepath.Join(dir, name)
+	err := errors.Join(os.Mkdir(home, 0o700), os.Link(filepath.Join(dir, "lockstep"), filepath.Join(home, "lockstep")))
+	if err != nil {
+		return nil, target{}, err
+	}
+	cluster, err := lab.StartDev(ctx, lab.DevOptions{Dir: home, BasePort: basePort, Env: []string{variable}})
+	if err != nil {
+		return nil, target{}, err
+	}
+	s, err := prepare(ctx, cluster)
+	if err != nil {
+		cluster.Close()
+		return nil, target{}, err
+	}
+	root, url := cluster.Root(), s.follower.URL+"/v1/keys/"+s.key+"/encrypt"
+	return cluster, target{name: name, url: url, pid: s.follower.PID, credential: &root}, nil
 }
 
 var dataKeys = repeated(`{"key_spec":"AES_256",` + encryptionContext + `}`)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"embed"
 	"go/ast"
 	"go/parser"
@@ -54,7 +55,7 @@ func (c *collector) code(n ast.Node) bool {
 	if of, ok := v.Type.(*ast.Ident); ok && of.Name == "Code" {
 		code, _ := strconv.Unquote(v.Values[0].(*ast.BasicLit).Value)
 		c.codes[v.Names[0].Name] = code
-		c.note("code "+code, textOf(v.Comment))
+		c.note("code "+code, cmp.Or(textOf(v.Comment), strings.TrimPrefix(textOf(v.Doc), v.Names[0].Name+" ")))
 	}
 	return true
 }
