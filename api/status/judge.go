@@ -48,6 +48,10 @@ func (r *Report) Judge(now time.Time) {
 		}
 		if h.Warning != "" {
 			r.Warn("told", "%s: %s", h.Name, h.Warning)
+			if strings.Contains(h.Warning, "certificate has expired") ||
+				strings.Contains(h.Warning, "certificate ends") {
+				r.adviseAs("certificate")
+			}
 		}
 		if h.AppliedIndex+farBehind < newest {
 			r.Warn("behind", "%s is %d entries behind", h.Name, newest-h.AppliedIndex)

@@ -19,6 +19,18 @@ func (r *Report) led() bool {
 	})
 }
 
+// mostlySilent reports whether most addresses do not respond. The majority may then be lost although a node still names
+// a leader, because a leader learns of the loss only after a while.
+func (r *Report) mostlySilent() bool {
+	silent := 0
+	for _, n := range r.Nodes {
+		if n.Health == nil {
+			silent++
+		}
+	}
+	return 2*silent > len(r.Nodes)
+}
+
 // judgeSilent warns of an address that does not answer. Removing its node is advised only while there is a leader:
 // without one that cannot work, and the node may hold the newest state.
 func (r *Report) judgeSilent(n *Reported) {
@@ -26,7 +38,7 @@ func (r *Report) judgeSilent(n *Reported) {
 	switch {
 	case strings.Contains(n.Error, "certificate has expired"):
 		r.adviseAs("certificate")
-	case !r.led():
+	case !r.led(), r.mostlySilent():
 		r.adviseAs("needed")
 	}
 }

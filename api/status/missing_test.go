@@ -67,3 +67,28 @@ func TestUnaskedMembers(t *testing.T) {
 		t.Errorf("%v", r.Findings)
 	}
 }
+
+// A leader learns only after a while that it has lost its majority.
+func TestNoRemovalIsAdvisedWhileMostNodesAreSilent(t *testing.T) {
+	leader := &wire.HealthAnswer{Initialized: true, Leader: true, CanWrite: true}
+	r := &Report{Nodes: []*Reported{
+		{Node: Node{Health: leader}}, {Node: Node{Error: "refused"}}, {Node: Node{Error: "refused"}}}}
+	r.Judge(time.Unix(1, 0))
+	if got := fmt.Sprint(r.Findings); strings.Contains(got, "remove") || !strings.Contains(got, "keep their data") {
+		t.Error(got)
+	}
+}
+
+func TestAdviceForACertificateThatANodeWarnsOf(t *testing.T) {
+	for warning, renew := range map[string]bool{
+		"the peer certificate has expired on 2026-12-01":               true,
+		"the api certificate ends in less than 14 days, on 2026-12-01": true,
+		"the certificate before stays in use: not confirmed":           false,
+	} {
+		r := &Report{Nodes: []*Reported{{Node: Node{Health: &wire.HealthAnswer{Leader: true, Warning: warning}}}}}
+		r.Judge(time.Unix(1, 0))
+		if checks(r.Findings) != "told" || strings.Contains(r.Findings[0].Advice, "cert renew") != renew {
+			t.Errorf("%s: %v", warning, r.Findings)
+		}
+	}
+}

@@ -118,3 +118,12 @@ func TestDoctorAndStatusThroughOneAddress(t *testing.T) {
 		t.Errorf("without the right to list members: %d %q", code, stdout)
 	}
 }
+
+func TestDoctorSaysThatItCouldNotSeeAutoUnsealKeys(t *testing.T) {
+	n := &node{members: &kms.MembersAnswer{Members: []kms.Member{{Name: "node-0", Voter: true, Healthy: true}}}}
+	n.refuse = map[*kms.Operation]error{kms.OpGetAutoUnseal: kms.Errorf(kms.CodeAccessDenied, "No.")}
+	_, stdout, _ := lockstep(t, serve(t, n), "", "doctor")
+	if !strings.Contains(stdout, "? not looked at: auto-unseal keys") {
+		t.Error(stdout)
+	}
+}

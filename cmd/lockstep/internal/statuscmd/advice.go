@@ -41,6 +41,8 @@ func Diagnose(ctx context.Context, a *cli.App, metricsToken string) (*Diagnosis,
 		d.Bearing = r.JudgeMembers(answer.Members)
 		if added, err := to.GetAutoUnseal(ctx); err == nil {
 			r.JudgeUnsealKeys(added.Keys, answer.Members)
+		} else {
+			d.Hidden = append(d.Hidden, "auto-unseal keys that were left behind: "+cli.OneLine(err))
 		}
 		if hidden := judgeTrails(ctx, r, to, answer.Members); hidden != "" {
 			d.Hidden = append(d.Hidden, hidden)
