@@ -23,6 +23,7 @@ func lost(then, now *catalog.View, found func(ceremony.Difference)) {
 	for _, kind := range lostKinds {
 		eachChanged(now, then, kind, func(is, was any) {
 			if d := loses(is, was); d.How != "" {
+				d.How += aliasNote(is, then, now)
 				found(d)
 			}
 		})

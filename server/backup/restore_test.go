@@ -174,3 +174,34 @@ func TestPresentSharesOnAnOlderBackup(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRestoreShowsTheAliasesOfKeys(t *testing.T) {
+	w := newWorld(t)
+	alias := func(key string, names ...string) {
+		for _, name := range names {
+			w.do(kms.OpCreateAlias, &kms.CreateAliasRequest{AliasName: "alias/" + name, TargetKeyID: key})
+		}
+	}
+	alias(w.key, "then")
+	w.saved = w.save()
+	w.do(kms.OpDeleteAlias, &kms.DeleteAliasRequest{AliasName: "alias/then"})
+	w.do(kms.OpDisableKey, &kms.KeyRequest{KeyID: w.key})
+	made := w.node.CreateKey(w.Root)
+	alias(made, "a", "b", "c", "d")
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved))
+	w.must(err)
+	lists(t, answer.Revived, "key "+w.key+" is enabled again (alias/then)", "alias/then names key")
+	lists(t, answer.Lost, "key "+made+" is not in the backup (alias/a, alias/b, alias/c and more)",
+		"alias/a is", "alias/b is", "alias/c is", "alias/d is")
+}
+
+func TestRestoreSaysWhatBecomesOfASecret(t *testing.T) {
+	w := newWorld(t)
+	w.putSecret("kv/a", "1")
+	w.saved = w.save()
+	w.putSecret("kv/a", "2")
+	answer, _, err := w.keeper.RestoreSnapshot(t.Context(), w.bring(w.saved))
+	w.must(err)
+	lists(t, answer.Revived, "kv/a has version 1 as its current version again")
+	lists(t, answer.Lost, "kv/a loses version 2")
+}

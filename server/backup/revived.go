@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -26,7 +27,7 @@ func revived(then, now *catalog.View, found func(ceremony.Difference)) {
 	for _, kind := range revivedKinds {
 		eachChanged(then, now, kind, func(was, is any) {
 			if what, name, how := revives(was, is); how != "" {
-				found(ceremony.Difference{What: what, Name: name, How: how})
+				found(ceremony.Difference{What: what, Name: name, How: how + aliasNote(was, then, now)})
 			}
 		})
 	}
@@ -110,13 +111,8 @@ func revives(was, is any) (what, name, how string) {
 	case *kms.Provider:
 		return "identity provider", was.Name, back("is as it was then")
 	case *kms.Secret:
-		if now, there := is.(*kms.Secret); there && slices.ContainsFunc(was.Versions, func(v kms.SecretVersion) bool {
-			later := now.Version(v.Version)
-			return !v.Destroyed && (later == nil || later.Destroyed || later.Deleted != 0 && v.Deleted == 0)
-		}) {
-			how = "has versions again that were deleted or destroyed"
-		} else if there {
-			how = "is as it was then"
+		if now, there := is.(*kms.Secret); there {
+			how = secretRevives(was, now)
 		}
 		return "secret", was.Name, back(how)
 	case *kms.Policy:
@@ -146,4 +142,27 @@ func keyRevives(was, now *kms.Key) string {
 	note(slices.ContainsFunc(was.AllMaterials(), func(m kms.Material) bool { return !m.Missing && !now.Holds(m.ID) }),
 		"has material again that the cluster no longer has")
 	return strings.Join(all, " and ")
+}
+
+// secretRevives describes what comes back by reverting a secret from now to was. Its later versions are in the list of
+// what is lost, and the value that they replaced is in this one.
+func secretRevives(was, now *kms.Secret) string {
+	var all []string
+	if slices.ContainsFunc(was.Versions, func(v kms.SecretVersion) bool {
+		later := now.Version(v.Version)
+		return !v.Destroyed && (later == nil || later.Destroyed || later.Deleted != 0 && v.Deleted == 0)
+	}) {
+		all = append(all, "has versions again that were deleted or destroyed")
+	}
+	if len(was.Versions) > 0 && len(now.Versions) > 0 {
+		old, current := was.Versions[len(was.Versions)-1], now.Versions[len(now.Versions)-1]
+		if old.Version != current.Version || old.Created != current.Created {
+			all = append(all, fmt.Sprintf("has version %d as its current version again", old.Version))
+		}
+	}
+	if was.MaxVersions != now.MaxVersions || was.CASRequired != now.CASRequired ||
+		!maps.Equal(was.Metadata, now.Metadata) {
+		all = append(all, "has its earlier settings and metadata again")
+	}
+	return cmp.Or(strings.Join(all, " and "), "is as it was in the backup")
 }

@@ -15,3 +15,12 @@ func TestARestoreNamesVersionsThatComeBack(t *testing.T) {
 		}
 	}
 }
+
+func TestARestoreNamesTheSettingsOfASecret(t *testing.T) {
+	metadata := map[string]string{"team": "blue"}
+	for _, changed := range []*kms.Secret{{MaxVersions: 2}, {CASRequired: true}, {Metadata: metadata}} {
+		if _, _, how := revives(&kms.Secret{}, changed); how != "has its earlier settings and metadata again" {
+			t.Errorf("%+v: %q", changed, how)
+		}
+	}
+}
