@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockstep-kms/lockstep/server/backup"
 	"github.com/lockstep-kms/lockstep/server/backup/archive"
 	"github.com/lockstep-kms/lockstep/server/backup/store"
 )
@@ -43,13 +44,13 @@ func (h history) follows(other history, now time.Time) bool {
 // the manifest decides. A last backup that cannot be read is returned all the same, so that its damage is reported.
 func (h history) newest(ctx context.Context, p store.Place, now time.Time) archive.Name {
 	newest := h.last(now)
-	best, err := manifestIn(ctx, p, newest)
+	best, err := backup.ReadManifest(ctx, p, newest)
 	if err != nil {
 		return newest
 	}
 	at := slices.Index(h, newest)
 	for _, n := range slices.Concat(h[at+1:min(len(h), at+compared)], h[:min(at, compared)]) {
-		if m, err := manifestIn(ctx, p, n); err == nil && m.Epoch == best.Epoch && m.Index > best.Index {
+		if m, err := backup.ReadManifest(ctx, p, n); err == nil && m.Epoch == best.Epoch && m.Index > best.Index {
 			newest, best = n, m
 		}
 	}
@@ -83,7 +84,7 @@ func newestIn(ctx context.Context, p store.Place, at string, now time.Time) (n a
 	}
 	all := historiesIn(files)
 	if len(all) == 0 {
-		return n, nil, fmt.Errorf("%s %w: name the file", at, errNoScheduled)
+		return n, nil, fmt.Errorf("%s %w: %s", at, errNoScheduled, giveInstead(at, files))
 	}
 	var rivals []string
 	var latest history // of the cluster that h belongs to
@@ -112,17 +113,4 @@ func newestIn(ctx context.Context, p store.Place, at string, now time.Time) (n a
 		notes = append(notes, "Passed over, because it is from before a restore or recovery:\n  "+before.String())
 	}
 	return n, notes, nil
-}
-
-func manifestIn(ctx context.Context, p store.Place, n archive.Name) (*archive.Manifest, error) {
-	c, err := p.Open(ctx, n.String())
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	f, err := archive.Open(c, c.Size())
-	if err != nil {
-		return nil, err
-	}
-	return &f.Manifest, nil
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -46,6 +47,8 @@ func (a commands) findSnapshot(ctx context.Context, at string) (c store.Content,
 		c, err = a.readStandardInput()
 	case err != nil && isPreviousState(at):
 		c, err = a.fetchPrevious(ctx, at)
+	case errors.Is(err, fs.ErrNotExist) && filepath.Base(at) == previousDirName:
+		err = fmt.Errorf("%w: name the file, which 'lockstep operator destruction status' lists", err)
 	case err != nil:
 	case info.IsDir():
 		return a.openNewest(ctx, at)
@@ -134,6 +137,9 @@ func (a commands) placeFor(ctx context.Context, file string) (p store.Place, nam
 	bucket, err := store.IsBucket(file)
 	if err != nil {
 		return nil, "", cli.WrongUse(err)
+	}
+	if file == "" {
+		return nil, "", errors.New("an empty FILE names no file: give one, such as manual.backup")
 	}
 	at, name := store.Split(file)
 	info, err := os.Stat(file)

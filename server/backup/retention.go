@@ -109,15 +109,16 @@ func (s *Schedule) afterGap(ctx context.Context, own archive.Name, dated []archi
 		if within(n.Made) {
 			return false
 		}
-		if m, err := s.manifest(ctx, n); !damaged(err) {
+		if m, err := ReadManifest(ctx, s.Place, n); !damaged(err) {
 			return err != nil || !within(time.UnixMilli(m.Made))
 		}
 	}
 	return false
 }
 
-func (s *Schedule) manifest(ctx context.Context, n archive.Name) (*archive.Manifest, error) {
-	c, err := s.Place.Open(ctx, n.String())
+// ReadManifest returns the manifest of a scheduled backup, without verifying the rest of the file.
+func ReadManifest(ctx context.Context, p store.Place, n archive.Name) (*archive.Manifest, error) {
+	c, err := p.Open(ctx, n.String())
 	if err != nil {
 		return nil, err
 	}
@@ -140,9 +141,9 @@ func (s *Schedule) retain(ctx context.Context, made archive.Name, st *stock) {
 	}
 	// A backup that is dated in the future expires with the first one whose state is at least as late.
 	if len(old) > 0 && len(st.future) > 0 {
-		if last, err := s.manifest(ctx, old[len(old)-1]); err == nil {
+		if last, err := ReadManifest(ctx, s.Place, old[len(old)-1]); err == nil {
 			for _, n := range st.future {
-				if m, err := s.manifest(ctx, n); err == nil && m.Index <= last.Index {
+				if m, err := ReadManifest(ctx, s.Place, n); err == nil && m.Index <= last.Index {
 					all = append(all, n)
 				}
 			}
