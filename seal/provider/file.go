@@ -26,6 +26,9 @@ const (
 	labelFileID = "lockstep/seal/key-file-id/1"
 )
 
+// onReadOnlyMount is a variable so that tests need no right to mount.
+var onReadOnlyMount = readOnlyMount
+
 // keyFile has its key in a file, which is read anew each time: it may be on a disk that comes later than the node.
 type keyFile struct{ path string }
 
@@ -64,7 +67,7 @@ func (k keyFile) read() (secret.Bytes, error) {
 	// ACL.
 	if mode := info.Mode().Perm(); platform.PrivateModes && mode&0o037 != 0 {
 		remedy := "chmod 600, or 640"
-		if readOnlyMount(k.path) {
+		if onReadOnlyMount(k.path) {
 			remedy = "its mount is read-only, so set the mode where it is mounted; in Kubernetes, defaultMode: 0440"
 		}
 		return nil, fmt.Errorf("%s has mode %04o: only its owner may write it, and only its owner and group read it "+

@@ -127,6 +127,9 @@ func TestKeyFile(t *testing.T) {
 			}
 			refused(mode.String(), "chmod 600")
 		}
+		onReadOnlyMount = func(string) bool { return true }
+		refused("a read-only mount", "defaultMode: 0440")
+		onReadOnlyMount = readOnlyMount
 	}
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
