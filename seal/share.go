@@ -139,7 +139,8 @@ func (c Config) checkShare(text string) (*share, error) {
 	case s.fingerprint != fingerprint(c.ClusterID):
 		return refuse(kms.CodeShareOtherCluster, "This key share belongs to another cluster.")
 	case s.set != c.SetID:
-		return refuse(kms.CodeShareSuperseded, "This key share belongs to another set of this cluster: a newer one has replaced it, or its rekey is not finished.")
+		return refuse(kms.CodeShareSuperseded, "This key share belongs to another set of this cluster. "+
+			"Use the shares that begin with "+SharePrefix(c.ClusterID, c.SetID)+".")
 	case int(s.x) > len(c.ShareMACs):
 		return refuse(kms.CodeShareWrong, "This key share is well-formed, but it was never issued.")
 	}

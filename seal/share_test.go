@@ -169,6 +169,10 @@ func TestWrongSharesAreNamed(t *testing.T) {
 		if err != nil && strings.Contains(fmt.Sprintf("%+v %#v", err, err), tt.text[20:]) {
 			t.Errorf("%s: the error holds the share", tt.name)
 		}
+		needed := SharePrefix(tt.config.ClusterID, tt.config.SetID)
+		if tt.want == kms.CodeShareSuperseded && !strings.Contains(err.Error(), needed) {
+			t.Errorf("%s: the error does not name the set that is needed: %v", tt.name, err)
+		}
 	}
 }
 
