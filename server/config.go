@@ -47,11 +47,11 @@ type Config struct {
 	PeerAddr   string   `yaml:"peer_addr" help:"host:port under which the other nodes reach this one"`
 	PeerTLS    TLSFiles `yaml:"peer_tls"`
 	Peers      []Peer   `yaml:"peers" help:"the nodes that form the cluster, this one included, the same list on each, as name=host:port"`
-	Replica    bool     `yaml:"replica" help:"serve everything, without a vote; such a node need not be in peers"`
+	Replica    bool     `yaml:"replica" help:"run as a replica, which has no vote and need not be listed in peers"`
 
 	StopDelay time.Duration `yaml:"stop_delay" help:"how long a stopping node keeps serving after its health turns 503, so that load balancers can move away; by default 0s on a development node"`
 
-	LevelSoak time.Duration `yaml:"level_soak" help:"how long every node must have run a new release before the cluster takes its level, after which no node can return to the release before; the leader's setting counts"`
+	LevelSoak time.Duration `yaml:"level_soak" help:"how long all nodes run a new release before its level is taken"`
 
 	InitToken string `yaml:"init_token" help:"token that 'operator init' must present when it does not come from loopback" secret:"true"`
 
@@ -81,7 +81,7 @@ type Config struct {
 
 // TLSFiles names PEM files.
 type TLSFiles struct {
-	CAFile   string `yaml:"ca_file" help:"PEM file of the CA that peers' or client certificates must chain to"`
+	CAFile   string `yaml:"ca_file" help:"PEM file of the CA of the nodes (peer_tls) or of operators (api_tls)"`
 	CertFile string `yaml:"cert_file" help:"PEM file of the certificate chain"`
 	KeyFile  string `yaml:"key_file" help:"PEM file of the private key"`
 }
@@ -104,7 +104,7 @@ func (p *Peer) UnmarshalText(text []byte) error {
 
 // AuditConfig says where audit records go.
 type AuditConfig struct {
-	File       string        `yaml:"file" help:"file that takes one JSON line per call, mode 0600, outside the data directory"`
+	File       string        `yaml:"file" help:"file for the audit records (mode 0600), outside the data directory"`
 	Sinks      []string      `yaml:"sinks" help:"further sinks of the same records: file:/path, syslog+tcp://host:port, syslog+tls://host:port?ca_file=&cert_file=&key_file=, syslog+udp://host:port, stdout:"`
 	Durability string        `yaml:"durability" help:"when a record counts as written: write (survives the process) or fsync (survives power loss)"`
 	Timeout    time.Duration `yaml:"timeout" help:"how long a sink may take for a record; after that it counts as failed"`
@@ -120,7 +120,7 @@ type AuditConfig struct {
 // BackupConfig says when the node makes backups by itself, and where they go.
 type BackupConfig struct {
 	Schedule time.Duration `yaml:"schedule" help:"how often a backup is made, counted from midnight UTC; 0 is never"`
-	To       string        `yaml:"to" help:"directory, or s3://BUCKET/PREFIX, that takes the backups"`
+	To       string        `yaml:"to" help:"directory or s3://BUCKET/PREFIX where backups are stored"`
 	Retain   time.Duration `yaml:"retain" help:"how long scheduled backups are kept; the newest one always stays. 0 is for ever"`
 }
 
@@ -130,23 +130,23 @@ type LogConfig = logs.Config
 // LimitsConfig bounds what requests can take.
 type LimitsConfig struct {
 	MaxBodyBytes      int64 `yaml:"max_body_bytes" help:"largest request body"`
-	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; more are answered 429"`
+	MaxConcurrent     int   `yaml:"max_concurrent" help:"requests served at once; further ones get status 429"`
 	MaxKeysPerAccount int   `yaml:"max_keys_per_account" help:"keys an account may hold in all regions together"`
 	MaxPlaintextBytes int   `yaml:"max_plaintext_bytes" help:"largest plaintext that the REST and Vault doors encrypt, 4096 (as AWS KMS) to 65536"`
 
-	RequestsPerSecond int `yaml:"requests_per_second" help:"requests a second that one identity may send to this node; more are answered 429. 0 is no limit"`
-	RequestsBurst     int `yaml:"requests_burst" help:"requests that an identity may send at once beyond that rate; 0 is as many as it may send in a second"`
+	RequestsPerSecond int `yaml:"requests_per_second" help:"rate limit per identity on this node; 0 is no limit"`
+	RequestsBurst     int `yaml:"requests_burst" help:"burst size of the rate limit; 0 means requests_per_second"`
 }
 
 // RaftConfig tunes consensus. The defaults fit a local network.
 type RaftConfig struct {
-	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"silence of the leader after which a follower stands for election"`
-	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a candidate without a majority tries again"`
+	HeartbeatTimeout   time.Duration `yaml:"heartbeat_timeout" help:"time without a leader before an election starts"`
+	ElectionTimeout    time.Duration `yaml:"election_timeout" help:"time after which a failed election is repeated"`
 	CommitTimeout      time.Duration `yaml:"commit_timeout" help:"pause between calls to a follower that is behind"`
 	TrailingLogs       uint64        `yaml:"trailing_logs" help:"log entries kept behind a snapshot so that a follower can catch up without one"`
-	TrailingBytes      int64         `yaml:"trailing_bytes" help:"bytes of log entries, each counting 512 more than it has, kept behind a snapshot, if that is less than trailing_logs; those since the snapshot before it stay. 0 is no limit"`
+	TrailingBytes      int64         `yaml:"trailing_bytes" help:"log bytes kept behind a snapshot; 0 is no limit"`
 	SnapshotThreshold  uint64        `yaml:"snapshot_threshold" help:"log entries after which a snapshot is taken"`
-	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"bytes of log entries, each counting 512 more than it has, after which a snapshot is taken, or an eighth of the last snapshot's size if that is more. 0 is no limit"`
+	SnapshotBytes      int64         `yaml:"snapshot_bytes" help:"log bytes that trigger a snapshot; 0 is no limit"`
 	SnapshotInterval   time.Duration `yaml:"snapshot_interval" help:"how often a node checks whether snapshot_threshold is reached"`
 	CheckpointInterval time.Duration `yaml:"checkpoint_interval" help:"how often the nodes compare digests of their state"`
 }

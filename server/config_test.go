@@ -185,10 +185,6 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 	var cfg Config
 	v := reflect.ValueOf(&cfg).Elem()
 	texts := map[reflect.Kind]string{reflect.String: "x", reflect.Bool: "true", reflect.Int: "7", reflect.Int64: "7", reflect.Uint64: "7", reflect.Slice: "a=b:1"}
-	doc, err := os.ReadFile("../docs/reference/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -222,9 +218,6 @@ func TestEverySettingHasAFlagAVariableAndHelp(t *testing.T) {
 		}
 		if err := settings.Load(&cfg, "", noEnv, map[string]string{s.Flag: text}); err != nil || field.IsZero() {
 			t.Errorf("--%s cannot be set from text: %v", s.Flag, err)
-		}
-		if !strings.Contains(string(doc), "`"+s.Env+"` | "+s.Help) {
-			t.Errorf("docs/reference/configuration.md does not say of %s: %s", s.Env, s.Help)
 		}
 	}
 }

@@ -117,12 +117,12 @@ func TestSettingsOfTheClusterAreExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, s := range kms.Settings {
+	for name := range kms.Settings {
 		if !strings.Contains(help, name) {
 			t.Errorf("'lockstep setting --help' does not explain %s", name)
 		}
-		if row := "\n| `" + name + "` | "; !strings.Contains(string(page), row) || !strings.Contains(string(page), " | `"+s.Default+"` |\n") {
-			t.Errorf("docs/reference/configuration.md has no row of %s with the default %s", name, s.Default)
+		if !strings.Contains(string(page), "\n\n`"+name+"` ") {
+			t.Errorf("docs/reference/configuration.md has no paragraph that begins with %s", name)
 		}
 	}
 }

@@ -115,26 +115,38 @@ var nodeRows = []row{
 	gauge("sealed", "1 while this node is sealed.", truth(func(s *State) bool { return s.Sealed })),
 	gauge("unseal_progress_shares", "Key shares given in the current unseal attempt.", number(func(s *State) int { return s.UnsealProgress })),
 	gauge("unseal_threshold_shares", "Key shares needed to unseal; 0 before init.", number(func(s *State) int { return s.UnsealThreshold })),
-	gauge("can_serve_crypto", "1 while this node can serve cryptography: unsealed, with a lease and with an audit trail.", truth(func(s *State) bool { return s.CanServeCrypto })),
-	gauge("can_write", "1 while this node can take changes: a leader is known and nothing on this node forbids it.", truth(func(s *State) bool { return s.CanWrite })),
-	gauge("audit_blocked", "1 while too few audit sinks take records, so that everything is refused.", truth(func(s *State) bool { return s.AuditBlocked })),
+	gauge("can_serve_crypto",
+		"1 while this node can serve cryptography: it is unsealed, has a lease and can write audit records.",
+		truth(func(s *State) bool { return s.CanServeCrypto })),
+	gauge("can_write", "1 while this node can accept changes: it knows a leader and has no fault that blocks writes.",
+		truth(func(s *State) bool { return s.CanWrite })),
+	gauge("audit_blocked", "1 while too few audit sinks accept records, so that all requests are refused.",
+		truth(func(s *State) bool { return s.AuditBlocked })),
 	gauge("quarantined", "1 when this node's state differs from the majority's.", truth(func(s *State) bool { return s.Quarantined })),
-	gauge("digest_split", "1 while the nodes' states differ and none has a majority, so that nobody writes.", truth(func(s *State) bool { return s.DigestSplit })),
+	gauge("digest_split", "1 while the nodes' states differ and no state has a majority, which blocks all writes.",
+		truth(func(s *State) bool { return s.DigestSplit })),
 	gauge("log_trouble", "1 while the Raft log cannot be written: an error, a hang, or too little free space.", truth(func(s *State) bool { return s.LogTrouble })),
 	gauge("clock_synchronized", "1 while this node's clock is known to be within 10 seconds of the voters' median.", truth(func(s *State) bool { return s.ClockOK })),
-	gauge("clock_offset_seconds", "This node's clock against the voters' median; positive when it is ahead, 0 when that is not known.",
+	gauge("clock_offset_seconds",
+		"Offset of this node's clock from the voters' median; positive when ahead, 0 when unknown.",
 		func(s *State, _ time.Time, to emit) { to(s.ClockOffset.Seconds()) }),
-	gauge("time_ahead_seconds", "How far wrong clocks have left the cluster's time in the future; 0 while sealed.",
+	gauge("time_ahead_seconds",
+		"How far the log's time is ahead of the voters' clocks, if by more than a minute; 0 while sealed.",
 		seconds(func(s *State) time.Duration { return s.TimeAhead })),
-	gauge("deletions_held", "Deletions of keys and imported material that wait for a release; 0 while sealed.",
+	gauge("deletions_held",
+		"Held deletions of keys and imported material, which an operator must release; 0 while sealed.",
 		number(func(s *State) int { return s.Held })),
-	gauge("lease_remaining_seconds", "How long this node may serve cryptography if it hears nothing more; 0 without a lease or while it is sealed.", seconds(func(s *State) time.Duration { return s.LeaseLeft })),
+	gauge("lease_remaining_seconds",
+		"Time until this node's lease expires unless it is renewed; 0 without a lease or while sealed.",
+		seconds(func(s *State) time.Duration { return s.LeaseLeft })),
 	gauge("revocation_bound_seconds", "The setting revocation_bound as this node knows it: how long a lease lasts.", seconds(func(s *State) time.Duration { return s.RevocationBound })),
 	gauge("lag_seconds", "Age of this node's view of the state, as last confirmed by the leader.", seconds(func(s *State) time.Duration { return s.Lag })),
 	gauge("applied_index", "Raft index of the last command that this node has applied.", number(func(s *State) uint64 { return s.Applied })),
-	gauge("opened_index", "Raft index up to which this node has opened the state; 0 while it is sealed.", number(func(s *State) uint64 { return s.Opened })),
+	gauge("opened_index", "Raft index up to which this node has decrypted the state; 0 while it is sealed.",
+		number(func(s *State) uint64 { return s.Opened })),
 	gauge("unreadable_records", "Live records that this node cannot decrypt; left out while it is sealed.", number(func(s *State) int { return s.Unreadable })),
-	gauge("old_key_records", "Live records that are still sealed under keys which a rekey has replaced; left out while this node is sealed.", number(func(s *State) int { return s.OldKeys })),
+	gauge("old_key_records", "Live records still encrypted under keys that a rekey has replaced; omitted while sealed.",
+		number(func(s *State) int { return s.OldKeys })),
 	gauge("certificate_not_after_timestamp_seconds", "Expiry time of the certificates in use for the API, the peer port and syslog collectors, and of their CAs.",
 		each(func(s *State) []Certificate { return s.Certificates }, func(c Certificate) float64 { return float64(c.NotAfter.Unix()) },
 			func(c Certificate) []string { return []string{c.Name} }), "certificate"),
@@ -143,7 +155,8 @@ var nodeRows = []row{
 var raftStates = []string{"Follower", "Candidate", "Leader", "Shutdown"}
 
 var clusterRows = []row{
-	gauge("leader", "1 while this node leads and has applied everything that was acknowledged before.", truth(func(s *State) bool { return s.Cluster.Leader })),
+	gauge("leader", "1 while this node is the leader and has applied all previously acknowledged changes.",
+		truth(func(s *State) bool { return s.Cluster.Leader })),
 	gauge("leader_known", "1 while this node knows of a leader.", truth(func(s *State) bool { return s.Cluster.LeaderKnown })),
 	gauge("members", "Members of the cluster.", number(func(s *State) int { return s.Cluster.Members })),
 	gauge("voters", "Members of the cluster with a vote.", number(func(s *State) int { return s.Cluster.Voters })),
@@ -152,16 +165,20 @@ var clusterRows = []row{
 	gauge("members_sealed", "Members that say they are sealed; exported by the leader only.", number(func(s *State) int { return s.Cluster.Sealed })),
 	gauge("gossip_members", "Nodes that gossip believes to be up, this one included.", number(func(s *State) int { return s.Gossip.Members })),
 	gauge("gossip_health_score", "This node's gossip health score: 0 is healthy, higher is worse.", number(func(s *State) int { return s.Gossip.Score })),
-	gauge("raft_state", "1 for the state that Raft is in on this node.", func(s *State, _ time.Time, to emit) {
-		for _, name := range raftStates {
-			to(oneIf(s.Raft.State == name), name)
-		}
-	}, "state"),
+	gauge("raft_state", "1 for the current Raft state of this node, 0 for the other states.",
+		func(s *State, _ time.Time, to emit) {
+			for _, name := range raftStates {
+				to(oneIf(s.Raft.State == name), name)
+			}
+		}, "state"),
 	gauge("raft_term", "Raft's current term.", number(func(s *State) uint64 { return s.Raft.Term })),
 	counter("raft_leader_changes_total", "Changes of the leader that this node has seen.", number(func(s *State) uint64 { return s.Raft.LeaderChanges })),
-	gauge("raft_last_contact_seconds", "Time since this node heard of the leader; 0 on the leader, left out before the first contact.", seconds(func(s *State) time.Duration { return s.Raft.LastContact })),
+	gauge("raft_last_contact_seconds",
+		"Time since the last contact with the leader; 0 on the leader, omitted before the first contact.",
+		seconds(func(s *State) time.Duration { return s.Raft.LastContact })),
 	gauge("raft_last_log_index", "Index of the last entry in this node's log.", number(func(s *State) uint64 { return s.Raft.LastLog })),
-	gauge("raft_commit_index", "Index up to which this node knows entries as committed.", number(func(s *State) uint64 { return s.Raft.Commit })),
+	gauge("raft_commit_index", "Highest index that this node knows to be committed.",
+		number(func(s *State) uint64 { return s.Raft.Commit })),
 	gauge("raft_applied_index", "Index of the last entry that Raft gave to the state machine.", number(func(s *State) uint64 { return s.Raft.Applied })),
 	gauge("raft_last_snapshot_index", "Index of the last entry in this node's newest snapshot.", number(func(s *State) uint64 { return s.Raft.LastSnapshot })),
 	gauge("raft_fsm_pending_batches", "Batches of entries that wait for the state machine.", number(func(s *State) int { return s.Raft.FSMPending })),
@@ -197,11 +214,13 @@ func backed(read func(*ceremony.BackupAnswer) float64) func(*State, time.Time, e
 }
 
 var backupRows = []row{
-	gauge("auto_unseal_ready", "1 while this node would unseal by itself after a restart; told by nodes that have a provider for that.", func(s *State, _ time.Time, to emit) {
-		if s.AutoUnseal != "" {
-			to(oneIf(s.AutoUnseal == ceremony.AutoUnsealReady))
-		}
-	}),
+	gauge("auto_unseal_ready",
+		"1 while this node could unseal itself after a restart; exported only by nodes with a provider.",
+		func(s *State, _ time.Time, to emit) {
+			if s.AutoUnseal != "" {
+				to(oneIf(s.AutoUnseal == ceremony.AutoUnsealReady))
+			}
+		}),
 	gauge("backup_last_timestamp_seconds", "Time of the newest backup that this node has seen at its backup destination; 0 while there is none.",
 		backed(func(b *ceremony.BackupAnswer) float64 {
 			if b.Made == nil {
@@ -212,7 +231,7 @@ var backupRows = []row{
 	gauge("backup_last_size_bytes", "Size of the newest backup that this node knows of; 0 while there is none.", backed(func(b *ceremony.BackupAnswer) float64 { return float64(b.Bytes) })),
 	gauge("backup_overdue_seconds", "How long this node's scheduled backup has been overdue; 0 when none is due.",
 		backed(func(b *ceremony.BackupAnswer) float64 { return b.OverdueSeconds })),
-	gauge("backup_failed", "1 when the last backup that this node began by schedule failed, until there is a newer one.",
+	gauge("backup_failed", "1 after this node's last scheduled backup failed, until a newer backup exists.",
 		backed(func(b *ceremony.BackupAnswer) float64 { return oneIf(b.Failure != "") })),
 }
 
@@ -229,22 +248,27 @@ var workRows = []row{
 	gauge("queue_depth", "Requests or entries inside a queue.", each(queues, func(q Queue) float64 { return float64(q.Depth) }, queueLabels), "queue"),
 	gauge("queue_limit", "Capacity of a queue.", each(queues, func(q Queue) float64 { return float64(q.Limit) }, queueLabels), "queue"),
 	counter("queue_refused_total", "Requests refused because a queue was full.", each(queues, func(q Queue) float64 { return float64(q.Refused) }, queueLabels), "queue"),
-	gauge("scheduler_due_keys", "Keys with scheduled work whose time has come and that is not done; left out while this node is sealed.",
+	gauge("scheduler_due_keys", "Keys with scheduled work that is due and not done; omitted while this node is sealed.",
 		each(dues, func(d Due) float64 { return float64(d.Keys) }, dueLabels), "event"),
-	gauge("scheduler_overdue_seconds", "Time since the longest waiting scheduled work was due; 0 when none is.",
+	gauge("scheduler_overdue_seconds", "How long the oldest scheduled work has been due; 0 when no work is due.",
 		each(dues, func(d Due) float64 { return d.Oldest.Seconds() }, dueLabels), "event"),
 	gauge("keys", "Keys by spec and state; left out while this node is sealed.", each(func(s *State) []KeyCount { return s.Keys },
 		func(k KeyCount) float64 { return float64(k.Keys) }, func(k KeyCount) []string { return []string{k.Spec, k.State} }), "key_spec", "key_state"),
 }
 
 var auditRows = []row{
-	counter("audit_records_total", "Records that an audit sink has taken.", each(sinks, func(k Sink) float64 { return float64(k.Records) }, sinkLabels), "sink"),
-	counter("audit_missed_records_total", "Records that an audit sink has not taken.", each(sinks, func(k Sink) float64 { return float64(k.Missed) }, sinkLabels), "sink"),
+	counter("audit_records_total", "Records that an audit sink has accepted.",
+		each(sinks, func(k Sink) float64 { return float64(k.Records) }, sinkLabels), "sink"),
+	counter("audit_missed_records_total", "Records that an audit sink has missed.",
+		each(sinks, func(k Sink) float64 { return float64(k.Missed) }, sinkLabels), "sink"),
 	gauge("audit_queue_records", "Records that wait for an audit sink.", each(sinks, func(k Sink) float64 { return float64(k.Queue) }, sinkLabels), "sink"),
-	gauge("audit_sink_healthy", "1 while an audit sink takes records.", each(sinks, func(k Sink) float64 { return oneIf(k.Healthy) }, sinkLabels), "sink"),
+	gauge("audit_sink_healthy", "1 while an audit sink accepts records.",
+		each(sinks, func(k Sink) float64 { return oneIf(k.Healthy) }, sinkLabels), "sink"),
 	gauge("audit_sink_trouble", "1 while an audit sink's last write has failed, or its files cannot be synced, rotated, compressed or removed.", each(sinks, func(k Sink) float64 { return oneIf(k.Trouble) }, sinkLabels), "sink"),
 	gauge("audit_sequence", "Sequence number of this node's last audit record.", number(func(s *State) uint64 { return s.Audit.Sequence })),
 	counter("audit_folded_refusals_total", "Refusals of unauthenticated callers that were combined into a summary record.", number(func(s *State) uint64 { return s.Audit.Folded })),
 	gauge("audit_head_age_seconds", "Time since the head of this node's audit chain was signed, or since the node's start if it has not been.", since(func(s *State) time.Time { return s.Audit.Head })),
-	gauge("audit_anchor_age_seconds", "Age of the head of this node's audit chain that the cluster's state has, as far as this node knows; since the node's start before it knows of one.", since(func(s *State) time.Time { return s.Audit.Anchor })),
+	gauge("audit_anchor_age_seconds",
+		"Age of this node's audit chain head in the replicated state, or the node's uptime if it knows none.",
+		since(func(s *State) time.Time { return s.Audit.Anchor })),
 }

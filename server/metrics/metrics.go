@@ -83,16 +83,18 @@ func New(o Options) *Metrics {
 		doorRefused: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_door_refused_total",
 			Help: "Requests refused before they reached an operation, by door and outcome."}, []string{"door", "outcome"}),
 		scheduled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_scheduler_done_total",
-			Help: "Scheduled work on keys that this node did as leader, by event (CloudTrail's name) and by how it ended (ok or error)."}, []string{"event", "outcome"}),
+			Help: "Scheduled work on keys done by this node as leader, by CloudTrail event name and outcome."},
+			[]string{"event", "outcome"}),
 		appendTook: prometheus.NewHistogram(histogram("lockstep_log_append_duration_seconds",
-			"Time that appending a batch of entries to the Raft log took, until it was durable.", diskBuckets)),
+			"Time to append a batch of entries to the Raft log and make it durable.", diskBuckets)),
 		appendEntries: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_log_append_entries_total", Help: "Entries appended to the Raft log."}),
 		auditTook: prometheus.NewHistogramVec(histogram("lockstep_audit_write_duration_seconds",
-			"Time that an audit sink took to write a batch of records, until it had the sink's durability or failed.", diskBuckets), []string{"sink"}),
+			"Time that an audit sink took to write a batch of records with its durability, or to fail.",
+			diskBuckets), []string{"sink"}),
 		auditFailed: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_audit_write_errors_total",
 			Help: "Batches of records that an audit sink could not write."}, []string{"sink"}),
 		pendingRefused: prometheus.NewCounter(prometheus.CounterOpts{Name: "lockstep_pending_deletion_requests_total",
-			Help: "Requests of callers who may use a key, refused because the key is to be deleted."}),
+			Help: "Authorized requests that were refused because the key is pending deletion."}),
 	}
 	for _, event := range kms.ScheduledEvents { // from the start on, so that the first one is an increase
 		m.scheduled.WithLabelValues(event, outcomeOK)
@@ -108,14 +110,15 @@ func New(o Options) *Metrics {
 // build is what never changes while a node runs.
 func build(o Options) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "lockstep_build_info",
-		Help: "What this node is: always 1. Labels are its name, version, commit, Go version, and whether the FIPS 140-3 mode is on.",
+		Help: "Always 1. The labels give the node's name, version, commit, Go version and FIPS 140-3 mode.",
 		ConstLabels: prometheus.Labels{"node": o.Node, "version": o.Version, "commit": o.Commit, "go_version": runtime.Version(),
 			"fips": strconv.FormatBool(o.FIPS)}}, func() float64 { return 1 })
 }
 
 func lostLines(o Options) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "lockstep_stderr_lost_lines_total",
-		Help: "Lines of this node's own log that were lost, since standard error was not read."}, func() float64 { return float64(o.LostLines()) })
+		Help: "Log lines that this node dropped because its standard error was not read."},
+		func() float64 { return float64(o.LostLines()) })
 }
 
 // Request counts a call that the service has answered. code is "" when it was done. It is called once for each call.

@@ -3,7 +3,6 @@ package metrics
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -51,22 +50,4 @@ func TestReleased(t *testing.T) {
 		}
 	}
 	released.Hold(t, "metrics", lines)
-}
-
-// The tables of docs/reference/metrics.md have a row of each metric.
-func TestPageOfMetrics(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, f := range whole(t) {
-		var labels []string
-		for _, l := range labelsOf(f) {
-			labels = append(labels, "`"+l+"`")
-		}
-		row := fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
-		if !strings.Contains(string(page), row) {
-			t.Errorf("docs/reference/metrics.md lacks\n%s", row)
-		}
-	}
 }

@@ -84,9 +84,10 @@ func newRequests(doors []string) *requests {
 		operations: operations(),
 		doors:      newPositions(doors, func(s string) string { return s }),
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "lockstep_requests_total",
-			Help: "Calls that were answered, by operation (AWS's name), door and outcome: ok, or the class of the error's code."}, labels),
+			Help: "Completed requests, by operation (AWS's name), door and outcome (ok or error class)."}, labels),
 		took: prometheus.NewHistogramVec(histogram("lockstep_request_duration_seconds",
-			"Time from a call's entry into the service to its answer, its audit record and waiting for members included.", requestBuckets), labels),
+			"Time to serve a request, including its audit record and any wait for other nodes.",
+			requestBuckets), labels),
 	}
 	r.cells = make([]atomic.Pointer[cell], len(r.operations.names)*len(r.doors.names)*len(outcomes))
 	return r
